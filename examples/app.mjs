@@ -17,6 +17,6 @@ const welcome = task({
 });
 
 const { servers } = await startServer({ data: './taskd-data-app', port: 7400, adminPort: 7401 });
-await new Worker({ servers, tasks: [nightly, welcome], jobSet: 'app' }).start(); // also stores the schedule
+await new Worker({ servers, tasks: [nightly, welcome] }).start(); // also stores the schedule
 const client = new TaskdClient({ servers });
 console.log(await client.run(welcome, { name: 'Ada' }));

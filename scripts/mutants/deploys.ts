@@ -51,6 +51,11 @@ export const deployMutants: readonly MutantList[] = [
     '...newest((job) => job.paused), ',
     '',
   ]),
+  among(['deploys'], "a job goes when its task's declaration has no schedule", [
+    `${core}/jobs/batch-machine.js`,
+    'job.isDeclared ||= ofTasks;',
+    '',
+  ]),
   among(['deploys'], "code that doesn't fit a run begins nothing in it", [
     'model/past-check.js',
     'this.#held.add(name);',

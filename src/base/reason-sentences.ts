@@ -136,6 +136,15 @@ const ofRunsAndJobs = {
   lastRunDead: 'its last run is dead',
   calendarEnded:
     'its last date was {date}, so its jobs fire on the next holidays: add the coming dates, or take it out of its jobs',
+  scheduleRefused: "its task's schedule can't be stored: {error}",
+  storedByHand:
+    "it was stored with another schedule than its task declares: remove the job, and the task's schedule takes its place",
+  storedBySet:
+    'the set {set} has stored it with another schedule than its task declares: to follow the task, take the job out of the set with "taskctl jobs put APP JOB --set none"',
+  leftInSet:
+    'its task declares no schedule, but it still fires for the set {set}, which has no worker: remove the job, or start a worker with that jobSet',
+  unservedJob:
+    'no connected worker can take the runs of the job {job}: start one. If the task is gone, remove the job with "taskctl jobs rm {app} {job}"',
   mismatches: 'stopped runs: {count}. One waits for {wait}',
   mixedReleases:
     'for over an hour, its workers have had different declarations of {names|, }[ and {more} more]: stop the workers of the old release, or give each program its own jobSet and task names',

@@ -100,7 +100,7 @@ export interface TaskSettings<O = unknown, A = O>
   readonly debounce?: Omit<Debounce, 'key'> & { readonly key: Computed<string, O> };
   /** 'skip' and 'cancel-previous' hold for submitted runs and for the job. The other values need a schedule. */
   readonly overlap?: NonNullable<JobPolicy['overlap']>;
-  /** A cron expression of 5 or 6 fields. With this, `everyMs`, `afterEndMs` or `after`, a worker's `jobSet` brings a job. */
+  /** A cron expression of 5 or 6 fields. With this, `everyMs`, `afterEndMs` or `after`, the task's worker stores a job. */
   readonly cron?: string;
   /** The syntax of `cron`. Default 'cron'. */
   readonly dialect?: Dialect;

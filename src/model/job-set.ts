@@ -1,4 +1,4 @@
-/** A *job set* is the schedules that a worker brings. */
+/** The schedules that a worker brings: each in its task's declaration, and all together as a *job set*. */
 import { digestOf } from '../base/digest.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../base/errors.js';
 import { runArgumentsBytesMax } from '../base/limits.js';
@@ -16,20 +16,25 @@ const setBytesMax = 256 * 1024;
 /** Throws INVALID or TOO_LARGE. The scheduler checks the settings of the jobs. @internal */
 export function checkJobSet(set: taskd.JobSet.$Properties): void {
   checkName(set.name, 'jobSet');
-  const jobs = set.jobs ?? [];
-  const remedy = 'keep large data elsewhere, or store the job with jobs.sync';
+  checkSchedules(set.jobs ?? []);
+}
+
+/** Like `checkJobSet`, for all schedules of a worker. @internal */
+export function checkSchedules(jobs: taskd.JobPut.$Properties[]): void {
+  const remedy = 'keep large data elsewhere, or give the task no schedule and store the job with jobs.put';
   for (const { name, arguments: given, argumentsArtifact } of jobs) {
     checkName(name, 'a job of the set');
-    if (argumentsArtifact) throw invalid(`job ${name}: a job set can't have arguments in an artifact: ${remedy}`);
+    if (argumentsArtifact)
+      throw invalid(`job ${name}: a worker's schedule can't have arguments in an artifact: ${remedy}`);
     if ((given?.length ?? 0) <= runArgumentsBytesMax) continue;
-    const problem = `its arguments have ${given!.length} bytes; a job set allows ${runArgumentsBytesMax}`;
+    const problem = `its arguments have ${given!.length} bytes; a worker's schedule allows ${runArgumentsBytesMax}`;
     throw new TaskdError(ErrorCode.TOO_LARGE, `job ${name}: ${problem}: ${remedy}`);
   }
-  const bytes = taskd.JobSet.encode(set).len;
+  const bytes = taskd.JobSet.encode({ jobs }).len;
   if (jobs.length <= setJobsMax && bytes <= setBytesMax) return;
   const size = (put: taskd.JobPut.$Properties): number => taskd.JobPut.encode(put).len;
   const largest = jobs.reduce((a, b) => (size(b) > size(a) ? b : a));
-  const problem = `the job set "${set.name}" has ${jobs.length} jobs with ${bytes} bytes, and its largest is ${largest.name}`;
+  const problem = `the worker has ${jobs.length} jobs with ${bytes} bytes, and its largest is ${largest.name}`;
   throw new TaskdError(
     ErrorCode.TOO_LARGE,
     `${problem}; ${setJobsMax} jobs and ${setBytesMax} bytes are allowed: ${remedy}`,
@@ -43,15 +48,34 @@ export function jobSetOf(
   codec?: PayloadCodec,
 ): taskd.JobSet.$Properties {
   checkName(set, 'jobSet');
-  const jobs = [...definitions].map(([name, job]) => {
-    try {
-      return jobPut(0, name, { ...job, set }, codec);
-    } catch (error) {
-      throw isTaskdError(error) ? new TaskdError(error.code, `job ${name}: ${error.message}`, { cause: error }) : error;
-    }
-  });
+  const jobs = [...definitions].map(([name, job]) => namedPut(name, { ...job, set }, codec));
   checkJobSet({ name: set, jobs });
   return { name: set, jobs, argumentsDigest: isJson(codec) ? null : argumentsDigest(definitions) };
+}
+
+/** Gives each declaration the job with its name, if there is one. Throws like `jobSetOf`. @internal */
+export function withSchedules(
+  declarations: readonly taskd.TaskDeclaration.$Properties[],
+  definitions: ReadonlyMap<string, JobDefinition>,
+  codec?: PayloadCodec,
+): taskd.TaskDeclaration.$Properties[] {
+  const scheduled = declarations.map((declaration) => {
+    const name = declaration.name!;
+    const definition = definitions.get(name);
+    if (definition?.processor !== name) return declaration;
+    const digest = isJson(codec) ? null : argumentsDigest(new Map([[name, definition]]));
+    return { ...declaration, job: namedPut(name, definition, codec), argumentsDigest: digest };
+  });
+  checkSchedules(scheduled.flatMap(({ job }) => job ?? []));
+  return scheduled;
+}
+
+function namedPut(name: string, job: JobDefinition, codec: PayloadCodec | undefined): taskd.JobPut.$Properties {
+  try {
+    return jobPut(0, name, job, codec);
+  } catch (error) {
+    throw isTaskdError(error) ? new TaskdError(error.code, `job ${name}: ${error.message}`, { cause: error }) : error;
+  }
 }
 
 /** Covers what JSON shows of the arguments. Null for values with cycles. */

@@ -17,6 +17,7 @@ export const problemKinds = [
   'groupStuck',
   'deadRecords',
   'cannotFire',
+  'scheduleDiffers',
   'lastRunDead',
   'slower',
   'budgetExhausted',

@@ -117,6 +117,14 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
 
   lastRunDead: '最近一次运行已失败，不会再重试',
   calendarEnded: '它的最后一个日期是 {date}，之后的节假日任务仍会触发：请补充新的日期，或不再让任务使用它',
+  scheduleRefused: '无法保存其任务定义中的调度：{error}',
+  storedByHand: '它保存的调度与其任务定义声明的不同：删除该任务后，任务定义中的调度会取而代之',
+  storedBySet:
+    '集合 {set} 为它保存的调度与其任务定义声明的不同：要以任务定义为准，请用“taskctl jobs put APP JOB --set none”将它移出集合',
+  leftInSet:
+    '其任务定义没有声明调度，但它仍因集合 {set} 而触发，而该集合已没有执行器：请删除该任务，或启动带有该 jobSet 的执行器',
+  unservedJob:
+    '没有已连接的执行器能执行任务 {job} 的运行：请启动一个。如果任务定义已不存在，请用“taskctl jobs rm {app} {job}”删除该任务',
   mismatches: '{count} 个运行已停下，其中一个在等待{wait}',
   mixedReleases:
     '一个多小时以来，它的执行器对 {names|、}[ 及另外 {more} 项] 的声明不一致：请停止旧版本的执行器，或让每个程序使用各自的 jobSet 和任务名',

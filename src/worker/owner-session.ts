@@ -300,8 +300,8 @@ export class OwnerSession {
   }
 
   /** Call this before `connect`. */
-  bring(jobSet: taskd.JobSet.$Properties): void {
-    this.#profile = { ...this.#profile, jobSet };
+  bring(brought: Pick<WorkerProfile, 'declarations' | 'jobSet'>): void {
+    this.#profile = { ...this.#profile, ...brought };
   }
 
   /** Only `attach` can tell the owner the worker's size, so this opens a new session. Running attempts keep their leases. */

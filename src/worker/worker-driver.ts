@@ -149,7 +149,11 @@ export class WorkerDriver {
       const fields = { worker: options.workerId, servers: this.#servers };
       this.#notices = outsideScope(() => new StartNotices(runtime, fields, cause));
     }
-    const declared = this.#ownJobs?.().then((jobSet) => this.shards.home.session.bring(jobSet));
+    const declared = this.#ownJobs?.(this.#parts.options.declarations ?? []).then((brought) => {
+      // The sessions with extra shards are made later, from these options.
+      this.#parts.options = { ...this.#parts.options, declarations: brought.declarations };
+      this.shards.home.session.bring(brought);
+    });
     if (this.#managed === undefined && declared === undefined) connect();
     else Promise.all([declared, this.#managed?.start()]).then(connect, (error: Error) => this.#failStart(error));
     return new Promise((resolve, reject) => (this.#starting = { resolve, reject }));

@@ -6,7 +6,7 @@ import { shareClass } from '../base/package-copies.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
-import { checkTasks, type DeclaredTask, jobsOfTasks } from '../model/declared-task.js';
+import { checkTasks, type DeclaredTask } from '../model/declared-task.js';
 import { checkName } from '../model/job-definition.js';
 import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
@@ -155,9 +155,9 @@ export interface TaskWorkerOptions<T extends TaskMap<T> = AnyTasks, O = never>
   /** The tasks that this worker executes. Each needs a `run`. All must belong to one app, which is the worker's. */
   readonly tasks: readonly DeclaredTask[];
   /**
-   * A name for this program's schedules, such as 'web'. The worker then brings a job for each task that has a schedule, and
-   * those of the newest release hold. A job that no connected worker of the set declares stops firing, but keeps its runs and
-   * its pause. Needs the right `manage`. Default: the worker changes no job.
+   * A name for this program's schedules, such as 'web'. They fire without it too. With it, a job also stops firing when you
+   * delete its whole task, and the worker replaces the jobs that others have stored under its tasks' names. Give each program
+   * its own name. Needs the right `manage`.
    */
   readonly jobSet?: string | undefined;
 }
@@ -257,15 +257,13 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     const { discoveryCache } = options;
     if (discoveryCache !== undefined) checkCachePath(discoveryCache);
     const link = new ClusterLink(runtime, cluster, app, this.workerId, discoveryCache);
-    const listed = [...tasks];
     this.#driver = new WorkerDriver(runtime, link, {
       app,
       workerId: this.workerId,
       incarnation,
       servers: cluster.servers.map(formatAddress).join(','),
       ...table,
-      ownJobs:
-        jobSet === undefined ? undefined : ownJobs(jobSet, () => jobsOfTasks(listed, codec), runtime.logger, codec),
+      ownJobs: ownJobs(tasks, jobSet, runtime.logger, codec),
       codec,
       retryRule,
       slots,

@@ -32,9 +32,7 @@ def test_the_declaration_of_a_task() -> None:
 
     worker = taskd.Worker("mail", url=URL)
     worker.processor(send, attempts_max=1)
-    worker.task(
-        bill, attempts_max=14, concurrency=2, labels=lambda tenant: {}, idempotency_for=5, every=9, timeout=None
-    )
+    worker.task(bill, attempts_max=14, concurrency=2, labels=lambda tenant: {}, idempotency_for=5, timeout=None)
     [(name, declaration)] = worker._login_profile()["tasks"].items()
     schema = declaration.pop("schema")
     assert (name, declaration) == ("bill", {"attemptsMax": 14, "concurrency": 2, "key": "bill", "computed": ["labels"]})

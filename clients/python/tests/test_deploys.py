@@ -138,6 +138,24 @@ def test_a_busy_worker_prepares_runs(server: Taskd, client: taskd.Client, app: s
         worker._loop.call_soon_threadsafe(may_end.set)
 
 
+def test_a_schedule_follows_its_task(server: Taskd, client: taskd.Client, app: str) -> None:
+    def deploy(job_set: str | None = None, **schedule: Any) -> taskd.Worker:
+        worker = taskd.Worker(app, url=server.url, job_set=job_set)
+        worker.task(send, key=lambda to: to, **schedule)
+        return worker
+
+    with deploy(cron=YEARLY, arguments={"to": "ops"}):
+        assert client.get_job(app, "send").raw["key"] == "ops"
+        with deploy():
+            assert list(client.jobs(app)) == []
+        until(lambda: list(client.jobs(app)))
+        with deploy("web", cron=YEARLY, arguments={"to": "ops"}):
+            assert server.get(f"/apps/{app}/tasks/send")["outdatedCount"] == 0, "a set is no part of the declaration"
+        client.update_job(app, "send", set=None)
+    with deploy():
+        assert list(client.jobs(app)) == []
+
+
 def test_a_worker_brings_its_jobs(server: Taskd, client: taskd.Client, app: str) -> None:
     def deploy(*names: str) -> taskd.Worker:
         worker = taskd.Worker(app, url=server.url, job_set="web")
@@ -170,7 +188,7 @@ def test_an_ambiguous_schedule_needs_a_dialect(server: Taskd, client: taskd.Clie
     job = client.put_job(app, "named", "p", cron=cron, dialect="spring", only_workdays=True, paused=True)
     assert (job.dialect, job.only_workdays, job.warning) == ("spring", True, None)
     client.put_job(app, "plain", "p", cron=YEARLY)
-    worker = taskd.Worker(app, url=server.url, job_set="web")
+    worker = taskd.Worker(app, url=server.url)
     worker.task(send, cron=cron, arguments="ops")
     stores: list[Callable[[], object]] = [
         lambda: client.put_job(app, "plain", "p", cron=cron),

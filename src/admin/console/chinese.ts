@@ -365,6 +365,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   unchecked: '未能检查',
   cannotFire: '任务无法触发',
   mismatch: '代码不符',
+  scheduleDiffers: '调度不一致',
   mixedReleases: '多个版本并存',
   slowProcessor: '运行缓慢的任务定义',
   blockedBacklog: '受阻',

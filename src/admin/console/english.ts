@@ -365,6 +365,7 @@ export const english = {
   unchecked: 'Not checked',
   cannotFire: 'Job cannot fire',
   mismatch: 'Code does not fit',
+  scheduleDiffers: 'Schedule differs',
   mixedReleases: 'Mixed releases',
   slowProcessor: 'Slow task',
   blockedBacklog: 'Blocked',

@@ -7,7 +7,6 @@ import type { AccessControl } from '../../net/rpc/access.js';
 import type { Address, Credentials } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { ClusterLink } from '../../worker/cluster-link.js';
-import { ownJobs } from '../../worker/own-jobs.js';
 import { StandInDriver } from '../../worker/stand-in-driver.js';
 import { NameServerClient } from '../operations/name-servers.js';
 import type { ProviderSettings } from '../sign-in/provider-file.js';
@@ -80,7 +79,7 @@ export function clusterApi(
         processors: new Map(processors.map((name) => [name, worker.processorOf(name)])),
         batches: worker.batches,
         declarations: profile.declarations ?? [],
-        ownJobs: jobSet && ownJobs(jobSet.name, async () => jobSet.jobs, runtime.logger),
+        jobSet,
         isResuming: profile.resumes !== undefined,
         prepare: worker.preparations.prepare,
         slots,

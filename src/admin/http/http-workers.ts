@@ -4,7 +4,6 @@ import { nameLengthMax, runArgumentsBytesMax } from '../../base/limits.js';
 import { shown } from '../../base/options.js';
 import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
-import type { JobDefinition } from '../../model/job-definition.js';
 import { checkName } from '../../model/job-definition.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter } from '../../runtime/waiting.js';
@@ -36,7 +35,7 @@ export interface HttpWorkerProfile extends StepUse {
   /** The batch processors, by name. */
   readonly batches?: Readonly<Record<string, BatchSettings>> | undefined;
   readonly declarations?: WorkerProfile['declarations'] | undefined;
-  readonly jobSet?: { readonly name: string; readonly jobs: ReadonlyMap<string, JobDefinition> } | undefined;
+  readonly jobSet?: WorkerProfile['jobSet'];
   readonly placement: Placement;
   /** The `User-Agent` of the login, which names the worker's library. */
   readonly software?: string | undefined;

@@ -1,16 +1,18 @@
 /** Converts what an HTTP worker's login says about its tasks, with the same checks and defaults as `task()` has. */
 
 import { z } from 'zod';
-import { invalid, isTaskdError, TaskdError } from '../../base/errors.js';
+import { invalid, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { settingParts, type TaskSettings } from '../../model/declared-task.js';
+import { type Release, releaseFor } from '../../model/releases.js';
+import { replayRulesDefaults } from '../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../model/steps.js';
 import { computableNames, declarationOf, declaredSignals } from '../../model/task-declaration.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { jsonText } from '../../text/json.js';
 import { namedEnum, namedObject } from './named-shapes.js';
 import { checked } from './problems.js';
-import { taskSettings } from './shapes.js';
+import { type JobBody, taskSettings } from './shapes.js';
 import { workOf } from './work-body.js';
 
 export const taskDeclaration: z.ZodType<object> = namedObject('TaskDeclaration', {
@@ -66,4 +68,24 @@ export function checkedDeclarations(
       throw isTaskdError(error) ? new TaskdError(error.code, `${what}: ${error.message}`) : error;
     }
   });
+}
+
+/** Without a job set, each job is the schedule of a task. Returns these tasks, without settings. Throws INVALID. */
+export function tasksOfJobs(
+  jobs: Readonly<Record<string, JobBody>>,
+  processors: readonly string[],
+): Record<string, object> {
+  for (const [name, { processor }] of Object.entries(jobs)) {
+    if (processor === name && processors.includes(name)) continue;
+    const remedy = 'give it the name of its processor and list that in "processors", or add "jobSet"';
+    throw invalid(`job ${shown(name)}: it is not the schedule of one of the worker's tasks: ${remedy}`);
+  }
+  return Object.fromEntries(Object.keys(jobs).map((name) => [name, {}]));
+}
+
+/** Throws NOT_READY if a cluster that works as `release` would ignore the schedule in a declaration. */
+export function checkUpgraded(release: Release): void {
+  if (release.rules >= replayRulesDefaults) return;
+  const { name } = releaseFor(replayRulesDefaults);
+  throw notReady(`"jobs" without "jobSet" needs a complete upgrade to ${name}: complete it, or add "jobSet"`, 1_000);
 }

@@ -9,7 +9,7 @@ import { type ExhaustedBudget, problemsOfApp } from './processor-problems.js';
 const runsMax = 100;
 
 export interface Findings {
-  /** What needs no further judgement. */
+  /** What needs no further judgement. But a `noWorker` only says that a task without workers has a schedule. */
   readonly problems: readonly Problem[];
   readonly processors: readonly ProcessorStats[];
   readonly budgets: readonly ExhaustedBudget[];
@@ -23,13 +23,18 @@ export interface Findings {
 export function problemsOf({ problems, processors, budgets, errors, alarms }: Findings): Problem[] {
   const [processorsOf, budgetsOf] = [groupedBy(processors, ({ app }) => app), groupedBy(budgets, ({ app }) => app)];
   const errorOf = new Map(errors.map(({ app, processor, error }) => [keyOf(app, processor), error]));
+  const isOrphan = ({ kind }: Problem): boolean => kind === 'noWorker';
+  const orphans = new Set(problems.filter(isOrphan).map(({ app, job }) => keyOf(app, job)));
   const ofApps = [...new Set([...processorsOf.keys(), ...budgetsOf.keys()])]
     .flatMap((app) => problemsOfApp(app, processorsOf.get(app) ?? [], budgetsOf.get(app) ?? []))
     .map((problem) => {
+      const { app = '', processor: job = '' } = problem;
+      if (isOrphan(problem) && orphans.has(keyOf(app, job)))
+        return { ...problem, job, ...worded({ code: 'unservedJob', app, job }) };
       const error = problem.kind === 'failing' && errorOf.get(keyOf(problem.app, problem.processor));
       return error ? { ...problem, error } : problem;
     });
-  const found = [...problems, ...ofApps];
+  const found = [...problems.filter((problem) => !isOrphan(problem)), ...ofApps];
   const told = new Set(found.flatMap(alarmsToldBy));
   const untold = alarms.filter((alarm) => !namesOf(alarm).some((name) => told.has(name)));
   const alike = groupedBy(untold, (alarm) => keyOf(alarm.kind, alarm.app, subjectOf(alarm), alarm.server));
@@ -54,7 +59,7 @@ function alarmsToldBy(problem: Problem): string[] {
   const { kind, app, backlog } = problem;
   const subject = subjectOf(problem);
   return [
-    keyOf(kind, app, subject),
+    keyOf(kind, app, kind === 'noWorker' ? problem.processor : subject),
     ...(kind === 'failing' || kind === 'lastRunDead' ? [keyOf('dead', app, subject)] : []),
     ...(backlog ? [keyOf('queueLength', app, ''), keyOf('queueAge', app, '')] : []),
   ];

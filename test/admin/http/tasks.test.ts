@@ -92,7 +92,7 @@ t.test('a bad declaration or job set is refused by name', async (t) => {
     [{ tasks: { p: { key: 'k', computed: ['key'] } } }, /task "p": key has a value and is in "computed"/],
     [{ tasks: { p: { debounce: { delayMs: 5 } } } }, /task "p": .*debounce/],
     [{ tasks: { p: null } }, /task "p" is invalid/],
-    [{ jobs: {} }, /add "jobSet"/],
+    [{ jobs: { j: { processor: 'p' } } }, /add "jobSet"/],
     [{ jobSet: '' }, /jobSet/],
     [{ jobSet: 'web', jobs: { bad: { processor: 'p', priority: 10 } } }, /job "bad": priority/],
   ] as const;

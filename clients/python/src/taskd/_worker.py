@@ -63,8 +63,8 @@ class Worker:
 
     Values keep their types, or are converted to their annotations. With `plain_json`, processors get plain JSON.
 
-    With a name in `job_set`, the worker brings the jobs of its tasks, which needs the right "manage". A job stays
-    while a connected worker with that name declares it, so give each program a name of its own.
+    The worker stores the schedules of its tasks. With a name in `job_set`, a job also stops firing when you delete its
+    whole task, and replaces a job that others have stored. That needs the right "manage", and a name for each program.
 
     With a `taskd.outbox.Outbox` in `outbox`, the worker runs a relay for it until its drain has ended. That needs the
     right "submit" for the app of each row.
@@ -181,7 +181,7 @@ class Worker:
 
         The worker declares the settings to the server. They hold however a run began, unless its caller has set
         others. Only a call that gets the task applies `idempotency_key`, `start_within` and `delay`. With `cron`,
-        `every`, `after_end` or `after`, the task has a job, which `job_set` or `Client.sync_jobs` stores.
+        `every`, `after_end` or `after`, the task has a job, which the worker stores when it starts.
 
         The arguments are checked against the function's parameters and annotations, at the submit and in the worker.
         """
@@ -431,8 +431,10 @@ class Worker:
         profile = {**self._profile, "processors": list(self._processors)}
         if declarations := self._declarations(self._processors):
             profile["tasks"] = with_fitting_schemas(declarations)
+        if jobs := jobs_of(self._app, self.tasks) | self._more_jobs:
+            profile["jobs"] = jobs
         if self._job_set is not None:
-            profile |= {"jobSet": self._job_set, "jobs": jobs_of(self._app, self.tasks) | self._more_jobs}
+            profile["jobSet"] = self._job_set
         for task in self.tasks:
             _warn_of_small_batches(task)
         if batches := {name: each.batch for name, each in self._processors.items() if each.batch}:

@@ -22,7 +22,7 @@ def add_flags(parser: ArgumentParser) -> None:
         type=float,
         help="seconds to wait after SIGTERM (default: 25; no limit for runs with 1 attempt)",
     )
-    add("--job-set", metavar="NAME", help="store the schedules of the tasks as the jobs of this set")
+    add("--job-set", metavar="NAME", help="keep the schedules in this set, so that a deleted task's job goes too")
     add("--pool", choices=["thread", "process"], help="what a slot is (default: thread)")
     add("--start-method", choices=["spawn", "fork"], help="how a child process starts (default: spawn)")
     add("--runs-max", type=int, help="replace a child process after this number of runs")

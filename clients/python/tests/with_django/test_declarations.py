@@ -113,9 +113,9 @@ def test_a_changed_schedule_follows_the_time_zone(app: str) -> None:
     assert zones == ["Asia/Tokyo", "UTC", "UTC", "Asia/Tokyo"]
 
 
-def test_a_worker_brings_its_jobs(client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture) -> None:
-    assert "jobSet" not in worker_of()._login_profile()
-    assert "yearly are not stored" in caplog.text
+def test_a_worker_brings_its_jobs(client: taskd.Client, app: str) -> None:
+    with worker_of():
+        assert [(job.name, job.raw.get("set")) for job in client.jobs(app)] == [(tasks.yearly.module_path, None)]
     assert worker_of("--job-set", "flag")._login_profile()["jobSet"] == "flag"
     with with_options(job_set="web"), worker_of():
         [job] = client.jobs(app)

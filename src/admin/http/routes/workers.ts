@@ -1,8 +1,10 @@
 import { z } from 'zod';
 import { withoutUrlSecrets } from '../../../base/credentials.js';
-import { invalid } from '../../../base/errors.js';
 import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
+import { jobSetOf, withSchedules } from '../../../model/job-set.js';
+import { libraryRulesOf } from '../../../model/releases.js';
+import { replayRulesDefaults } from '../../../model/replay-rules.js';
 import { scheduleWarnings } from '../../../model/schedule-warning.js';
 import { stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import { Restart } from '../../../worker/attempts/restart.js';
@@ -20,7 +22,7 @@ import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
 import { waitMsMax } from '../shapes.js';
 import { type ThrottleBody, throttleFields, throttleIn } from '../throttle-shapes.js';
-import { checkedDeclarations, taskDeclaration } from '../worker-tasks.js';
+import { checkedDeclarations, checkUpgraded, taskDeclaration, tasksOfJobs } from '../worker-tasks.js';
 import { checkedDefinitions, jobsByName } from './job-sync.js';
 import { takenJson, takenRun } from './taken-run.js';
 import { workerOutputRoutes } from './worker-output.js';
@@ -157,10 +159,12 @@ const profileShape = {
   jobSet: z
     .string()
     .optional()
-    .describe('A name for "jobs". The newest jobs with this name replace the others. Needs the right "manage"'),
+    .describe('A name for "jobs", which may then be any jobs. The newest replace the others. Needs the right "manage"'),
   jobs: jobsByName
     .optional()
-    .describe('Only with "jobSet". The jobs that the worker brings, as in a sync. Default: none'),
+    .describe(
+      'The schedules, as in a sync. Without "jobSet", each has the name of its processor, which becomes a task',
+    ),
   defaults: z
     .record(
       z.string(),
@@ -235,15 +239,20 @@ export const workerRoutes: readonly Route[] = [
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
       warnings: z.array(z.string()).optional().describe(`About the schedules in "jobs", for the worker's log`),
     }),
-    handle: async ({ workers, token, path, body, userAgent: software }) => {
-      const { tags, zone, weight, defaults, tasks, jobSet: set, jobs, ...profile } = body;
-      if (jobs !== undefined && set === undefined) throw invalid('"jobs" needs a name for them: add "jobSet"');
-      const jobSet = set === undefined ? undefined : { name: set, jobs: checkedDefinitions(jobs ?? {}) };
+    handle: async ({ workers, client, token, path, body, userAgent: software }) => {
+      const { tags, zone, weight, defaults, tasks, jobSet: set, jobs: given = {}, ...profile } = body;
       const placement = placementOf(definedFields({ tags: tags ?? undefined, zone, weight }), profile.slots);
       const app = path['app']!;
-      const declarations = checkedDeclarations(app, { ...defaults, ...tasks }, profile.processors);
+      const implied = set === undefined ? tasksOfJobs(given, profile.processors) : {};
+      const plain = checkedDeclarations(app, { ...implied, ...defaults, ...tasks }, profile.processors);
+      const jobs = checkedDefinitions(given);
+      const jobSet = set === undefined ? undefined : jobSetOf(set, jobs);
+      if (set === undefined && jobs.size > 0) checkUpgraded(await client.apps.clusterRelease());
+      // A worker of an older library must have the same declarations with a set as without one.
+      const declaresSchedules = set === undefined || libraryRulesOf(software ?? '') >= replayRulesDefaults;
+      const declarations = declaresSchedules ? withSchedules(plain, jobs) : plain;
       const { id, running } = await workers.open(token, { app, ...profile, placement, declarations, jobSet, software });
-      const warnings = scheduleWarnings(jobSet?.jobs ?? new Map());
+      const warnings = scheduleWarnings(jobs);
       return {
         id,
         silentMsMax: profile.silentMsMax ?? silentMsMax,

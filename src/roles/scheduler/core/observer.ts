@@ -25,7 +25,8 @@ export interface Observer {
   readonly declarations: {
     settled(message: taskd.TaskDeclared): void;
     appDeleted(appId: number): void;
-    readonly sets: { applied(message: taskd.JobsChanged): void };
+    applied(message: taskd.JobsChanged): void;
+    readonly schedules: { review(appId: number, names: Iterable<string>): void };
   };
   readonly jobBatches: { settled(appId: number): void };
   readonly preparations: { add(row: number): void; declared(task: TaskEntry): void };

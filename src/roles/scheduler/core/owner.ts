@@ -1,4 +1,5 @@
 import type { OwnReason } from '../../../base/reason-sentences.js';
+import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { BudgetTurns } from './budgets/budget-turns.js';
 import type { Grants } from './budgets/grants.js';
 import type { KeyPlaces } from './budgets/key-places.js';
@@ -42,6 +43,9 @@ export interface Owner {
     isAwaitedBy(session: Session): boolean;
     isBehind(appId: number): boolean;
     expectedBack(appId: number, name: string): readonly string[];
+    offered(appId: number, name: string): taskd.TaskDeclaration | undefined;
+    readonly sets: { isVacant(appId: number, name: string): boolean };
+    readonly schedules: { refusals(): Iterable<[appId: number, name: string, problem: string]> };
     mixed(): Iterable<[appId: number, names: ReadonlySet<string>]>;
   };
   /** See tasks/preparations.ts. */

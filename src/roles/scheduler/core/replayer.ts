@@ -445,7 +445,10 @@ export class Replayer {
       }
       case RecordType.JOB_DELETE: {
         const message = this.#commandOnJob(taskd.JobDelete, value, offset);
-        return message !== undefined && this.#jobs.deleted(message.appId, message.name, offset, appendMs);
+        if (message === undefined) return false;
+        // Not for the removals of a sync: it prunes the jobs of a release whose workers are about to leave.
+        state.observer?.declarations.schedules.review(message.appId, [message.name]);
+        return this.#jobs.deleted(message.appId, message.name, offset, appendMs);
       }
       case RecordType.JOB_RUN: {
         const message = tryDecode(taskd.JobRun, value);
@@ -473,7 +476,7 @@ export class Replayer {
         if (message === undefined) return false;
         state.observer?.jobBatches.settled(message.appId);
         if (!this.#batches.changed(message, offset, appendMs)) return false;
-        if (message.proposal == null) state.observer?.declarations.sets.applied(message);
+        if (message.proposal == null) state.observer?.declarations.applied(message);
         return true;
       }
       case RecordType.RUN_SCHEDULED: {
@@ -503,6 +506,7 @@ export class Replayer {
         if (message?.ofWorkers != null && state.rules >= replayRulesConversations)
           return state.tasks.regrouped(message);
         if (message === undefined || !state.limitChanges.declared(message, offset, appendMs)) return false;
+        state.observer?.declarations.schedules.review(message.appId, [message.name]);
         state.observer?.preparations.declared(state.tasks.find(message.appId, message.name)!);
         return true;
       }

@@ -16,7 +16,7 @@ import { isFailedTry } from './dispatch/avoidance.js';
 import type { BlockedWorker } from './dispatch/blocked-workers.js';
 import type { Allowance } from './dispatch/control.js';
 import type { PickerSource } from './dispatch/router.js';
-import type { Claim, Report, SessionInfo } from './dispatch/session.js';
+import { bringsSchedules, type Claim, type Report, type SessionInfo } from './dispatch/session.js';
 import type { StallReport } from './dispatch/stall.js';
 import { type Effect, EffectQueue } from './effects.js';
 import type { Erasures } from './erasure/erasures.js';
@@ -399,14 +399,14 @@ export class ShardCore {
    *
    * The session gets leases once its claim has been handled and a ping has been answered. If the worker already has a
    * session, the session on the newer connection replaces the other one.
-   * Throws if the worker's job set is refused.
+   * Throws if the worker's schedules are refused.
    */
   attach(session: SessionInfo): boolean {
     if (!this.#owner.isActive && this.#nonce === undefined) return false;
-    if (session.jobSet?.isStarting) {
+    if (session.isStarting && bringsSchedules(session)) {
       // The check reads the state, which is current only when the Acquire has been read back.
       if (!this.#owner.isActive) return false;
-      this.#owner.declarations.sets.check(session.appId, session.jobSet);
+      this.#owner.declarations.check(session);
     }
     this.#owner.declarations.joined(this.#owner.sessions.attach(session, this.#owner.monoMs));
     return true;

@@ -127,6 +127,7 @@ export class SessionService {
     // are too many to guess and still fit in a safe integer.
     const key = 1 + Buffer.from(this.#runtime.random.bytes(6)).readUIntBE(0, 6);
     const session = new SessionStream(this.#deps.nextSessionId(), key, stream, this.lastRead, extraShards);
+    const author = authorOf(stream.peer);
     const info = {
       sessionId: session.id,
       appId: request.appId,
@@ -145,7 +146,9 @@ export class SessionService {
         waitMs: waitMs!,
       })),
       tasks,
-      jobSet: offeredSet(request, authorOf(stream.peer)),
+      jobSet: offeredSet(request, author),
+      isStarting: !request.isReconnecting,
+      author,
       takesSteps: request.takesSteps,
       takesMarks: request.takesMarks,
       libraryRules: libraryRulesOf(request.software ?? stream.peer.software ?? ''),

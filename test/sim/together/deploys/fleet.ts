@@ -93,7 +93,8 @@ export class Fleet {
       this.shipments.taskOf(release, runtime.clock),
       ...scheduledTasksOf(release),
     ];
-    const worker = new Worker({ servers: this.#servers, runtime, slots: 4, tasks, jobSet: 'shop' });
+    const jobSet = release.hasJobSet ? 'shop' : undefined;
+    const worker = new Worker({ servers: this.#servers, runtime, slots: 4, tasks, jobSet });
     runtime.process.onStop(() => void worker.drain().then(() => runtime.process.exit(0)));
     await worker.start();
     life.fromMs = ledger.nowMs;

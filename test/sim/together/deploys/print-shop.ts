@@ -137,7 +137,7 @@ export class PrintShop extends User {
   }
 
   async #expect(
-    { name, attemptsMax, everyMs }: Release,
+    { name, attemptsMax, everyMs, hasJobSet }: Release,
     connected: readonly Release[],
     isSure: () => boolean,
   ): Promise<void> {
@@ -147,7 +147,7 @@ export class PrintShop extends User {
     if (!isSure()) return;
     if (settings.attemptsMax !== attemptsMax) ledger.broken(`deploys: the ${name} release's task doesn't hold`);
     const shown = jobs.map((job) => `${job.name} ${job.everyMs ?? job.paused}`).join();
-    const own = connected.map((each) => `${each.name}-only ${each.name === 'old'}`);
+    const own = (hasJobSet ? connected : [{ name }]).map((each) => `${each.name}-only ${each.name === 'old'}`);
     if (shown !== `${own},tick ${everyMs}`) ledger.broken(`deploys: the ${name} release's jobs don't hold: ${shown}`);
   }
 

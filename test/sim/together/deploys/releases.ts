@@ -24,6 +24,8 @@ export interface Release {
   readonly hasLabels: boolean;
   /** Of the job `tick`, which both releases have. */
   readonly everyMs: number;
+  /** Without a job set, a release keeps the other's scheduled task, without the schedule. */
+  readonly hasJobSet: boolean;
   /** How it changes the flow `ship`. */
   readonly flow: 'none' | 'rename' | 'insert' | 'patch' | 'append';
 }
@@ -43,6 +45,7 @@ export function releasesOf(dice: Dice): readonly [old: Release, next: Release] {
     { print: dice.for('formats').pick([1, 2], [2]), bind: [1, 2] },
   ];
   const hasLabels = dice.unit('labels') < 0.5;
+  const hasJobSet = dice.unit('jobSet') < 0.5;
   const flow = dice.for('flow').pick('rename', 'insert', 'patch', 'append');
   return [
     {
@@ -53,6 +56,7 @@ export function releasesOf(dice: Dice): readonly [old: Release, next: Release] {
       attemptsMax: attempts[0],
       hasLabels,
       everyMs: 20_000,
+      hasJobSet,
       flow: 'none',
     },
     {
@@ -63,6 +67,7 @@ export function releasesOf(dice: Dice): readonly [old: Release, next: Release] {
       attemptsMax: attempts[1],
       hasLabels: true,
       everyMs: 30_000,
+      hasJobSet,
       flow,
     },
   ];
@@ -87,9 +92,10 @@ export function taskOf(release: Release, name: TaskName, hands?: Hands): Declare
   });
 }
 
-export function scheduledTasksOf({ name, everyMs }: Release): DeclaredTask<undefined>[] {
+export function scheduledTasksOf({ name, everyMs, hasJobSet }: Release): DeclaredTask<undefined>[] {
   return [
     task({ app, name: 'tick', everyMs, run() {} }),
     task({ app, name: `${name}-only`, cron: '0 0 1 1 *', run() {} }),
+    ...(hasJobSet ? [] : [task({ app, name: name === 'old' ? 'new-only' : 'old-only', run() {} })]),
   ];
 }

@@ -36,6 +36,10 @@ export interface SessionInfo extends Abilities {
   /** By name. See `AttachRequest.tasks`. */
   readonly tasks?: ReadonlyMap<string, Offered<taskd.TaskDeclaration>> | undefined;
   readonly jobSet?: OfferedSet | undefined;
+  /** False if the worker only connects again. */
+  readonly isStarting?: boolean;
+  /** For the audit trail. */
+  readonly author?: taskd.Author.$Properties | null;
   /** The worker can't list its processors, so it is tried for all that no other worker names. See lacks.ts. */
   readonly anyProcessor?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
@@ -46,6 +50,10 @@ export interface SessionInfo extends Abilities {
   readonly generation?: number | undefined;
   readonly zone?: string;
   readonly tags?: readonly string[];
+}
+
+export function bringsSchedules({ jobSet, tasks }: SessionInfo): boolean {
+  return jobSet !== undefined || [...(tasks?.values() ?? [])].some(({ declaration }) => declaration.job != null);
 }
 
 /** A worker's request, on a new session, to keep the leases that it already has. */

@@ -42,7 +42,7 @@ export class BatchMachine {
   /** JobsChanged. If it is void, the owner decides again. */
   changed(message: taskd.JobsChanged, offset: number, appendMs: number): boolean {
     const { jobs, jobBatches, jobSets } = this.#state;
-    const { appId, removals, proposal, code } = message;
+    const { appId, removals, proposal, code, ofTasks } = message;
     const plans = message.plans as taskd.JobPlanned[];
     const versions = plans.map(({ name }) => jobBatches.staged.get(name));
     jobBatches.staged.clear();
@@ -52,7 +52,9 @@ export class BatchMachine {
     if (proposal != null && !jobBatches.proposed.delete(proposal)) return false;
     for (const [i, plan] of plans.entries()) {
       const { offset: version, put } = versions[i]!;
-      this.#jobs.accepted(jobs.ensure(appId, plan.name), { offset: version, kind: 'put', put }, plan, appendMs);
+      const job = jobs.ensure(appId, plan.name);
+      this.#jobs.accepted(job, { offset: version, kind: 'put', put }, plan, appendMs);
+      job.isDeclared ||= ofTasks;
     }
     for (const name of removals) {
       const job = jobs.find(appId, name);
@@ -61,7 +63,7 @@ export class BatchMachine {
       else this.#jobs.deleted(appId, name, offset, appendMs);
     }
     if (proposal == null) {
-      jobSets.declared(message, offset, appendMs);
+      if (!ofTasks) jobSets.declared(message, offset, appendMs);
       this.#dropRetired(appId, appendMs);
     } else if (code === 0) this.#state.accept(proposal);
     else this.#state.refuse(proposal, code, message.message);

@@ -1,5 +1,5 @@
 /**
- * A *batch* changes several jobs of an app, all or none. It comes from a client's JobsProposed, or from a worker's job set.
+ * A *batch* changes several jobs of an app, all or none. It comes from a client's JobsProposed, or from what workers declare.
  * The owner writes a JobStaged for each new version, and then one JobsChanged, which alone has an effect. See
  * proto/job-sets.proto.
  */

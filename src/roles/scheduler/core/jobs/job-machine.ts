@@ -13,6 +13,7 @@ import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../mo
 import { lengthProblem } from '../../../../model/policy-rules.js';
 import {
   replayRulesCentre,
+  replayRulesDefaults,
   replayRulesDeploys,
   replayRulesFirst,
   replayRulesJobChanges,
@@ -26,7 +27,7 @@ import type { RunCreator } from '../runs/run-creator.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import type { Tables } from '../shard-state.js';
 import { backfillEndMs } from './backfills.js';
-import { isSameSchedule } from './job-schedule.js';
+import { isSameSchedule, jobPolicyOf } from './job-schedule.js';
 import type { Job, Proposal } from './job-table.js';
 import { liveRunsMax, overlaps } from './overlap.js';
 
@@ -67,6 +68,7 @@ type State = Tables<
   | 'queues'
   | 'jobs'
   | 'specs'
+  | 'tasks'
   | 'journals'
   | 'budgets'
   | 'relations'
@@ -140,6 +142,8 @@ export class JobMachine {
     const keepsFire = proposal.put !== undefined && changesAbout(job, proposal.put, message.dialect);
     if (proposal.put !== undefined) {
       const before = job.put;
+      job.isDeclared = this.#givesToTask(job, proposal.put);
+      if (job.isDeclared) this.#state.observer?.declarations.schedules.review(job.appId, [job.name]);
       this.#putInForce(job, proposal.put, proposal.offset);
       job.dialect = message.dialect;
       this.#runs.changes.changed(job, before);
@@ -162,7 +166,14 @@ export class JobMachine {
     }
   }
 
-  /** The job has left its set. Its runs go on. */
+  /** True for an update that takes a job out of its set, if the task with the job's name has a schedule. */
+  #givesToTask({ appId, name, policy }: Job, put: taskd.JobPut): boolean {
+    const { tasks, rules } = this.#state;
+    if (rules < replayRulesDefaults || !put.expectedVersion || put.processor !== name) return false;
+    return policy.set !== '' && jobPolicyOf(put).set === '' && tasks.find(appId, name)?.current?.job != null;
+  }
+
+  /** The job has left its set, or its task's declaration. Its runs go on. */
   retire(job: Job): void {
     if (this.#state.rules >= replayRulesDeploys) job.keptFireMs = job.nextFireMs;
     this.#arm(job, undefined);

@@ -133,8 +133,10 @@ export class Job {
   idleSinceMs: number | undefined;
   proposals: readonly Proposal[] = none;
   isDeleted = false;
+  /** True if the job follows the schedule in its task's declaration: see ../tasks/task-schedules.ts. Another put ends that. */
+  isDeclared = false;
   /**
-   * True if the job has left its job set. It is not in force, but keeps its name, so that a later put finds its pause and its
+   * True if the job has left its job set, or its task's declaration. It is not in force, but keeps its name, so that a later put finds its pause and its
    * unfinished runs.
    */
   isRetired = false;

@@ -15,7 +15,7 @@ const jobWeight = 4;
 /** These fields are saved as they are. */
 // biome-ignore format: a list of fields
 const plainFields = [
-  'dialect', 'paused', 'isHeld', 'pausedMs', 'fires', 'skipped',
+  'dialect', 'paused', 'isHeld', 'isDeclared', 'pausedMs', 'fires', 'skipped',
   'preempted', 'events', 'refusal',
 ] as const;
 

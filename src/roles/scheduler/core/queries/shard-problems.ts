@@ -13,6 +13,7 @@ import type { Job } from '../jobs/job-table.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
 import { jobProblem } from './job-problem.js';
+import { scheduleProblem } from './schedule-problem.js';
 
 /** A date is over in all zones this long after its midnight in UTC. */
 const dateOverMs = dayMs + 12 * hourMs;
@@ -57,6 +58,8 @@ export class ShardProblems {
       if (job.recent?.isFailing) visit(this.#lastRunDead(job));
       const stuck = jobProblem(this.#state, this.#owner(), this.#dependencies, job);
       if (stuck !== undefined) visit({ kind: 'cannotFire', appId, job: name, reason: stuck });
+      const ofTask = scheduleProblem(this.#state, this.#owner(), job);
+      if (ofTask !== undefined) visit({ ...ofTask, appId, job: name, processor: name });
       const mixed = this.#dependencies.mixedFires(job);
       if (mixed === 'unknown') isComplete = false;
       else if (mixed !== undefined) visit({ kind: 'mixedFires', appId, job: name, reason: mixed });
@@ -70,6 +73,8 @@ export class ShardProblems {
         yield;
       }
     }
+    for (const [appId, job, error] of this.#owner().declarations.schedules.refusals())
+      visit({ kind: 'cannotFire', appId, job, reason: { code: 'scheduleRefused', error } });
     for (const [appId, all] of this.#owner().declarations.mixed()) {
       const names = [...all].slice(0, namesMax);
       visit({

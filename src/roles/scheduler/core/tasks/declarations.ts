@@ -1,6 +1,6 @@
 import { SetMap } from '../../../../base/set-map.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Session } from '../dispatch/session.js';
+import type { Session, SessionInfo } from '../dispatch/session.js';
 import type { BatchDecider } from '../jobs/batch-decider.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
@@ -8,11 +8,13 @@ import { Elections } from './elections.js';
 import { SetOffice } from './set-office.js';
 import { type HomeTasks, TaskCopies } from './task-copies.js';
 import { TaskOffice } from './task-office.js';
+import { TaskSchedules } from './task-schedules.js';
 import { WorkerSignals } from './worker-signals.js';
 
-/** The owner's part in what workers declare. It passes each event to the elections, and to the copies of split apps. */
+/** The owner's part in what workers declare. It passes each event to the elections, to the schedules, and to the copies of split apps. */
 export class Declarations {
   readonly sets: SetOffice;
+  readonly schedules: TaskSchedules;
   readonly #state: ShardState;
   readonly #tasks: Elections<taskd.TaskDeclaration>;
   readonly #copies: TaskCopies;
@@ -23,20 +25,29 @@ export class Declarations {
     const office = new TaskOffice(state, owner, homeTasks);
     this.#tasks = new Elections(owner, office);
     this.sets = new SetOffice(state, owner, batches, (appId) => office.decidesFor(appId));
+    this.schedules = new TaskSchedules(state, owner, batches, this.sets.decidesFor);
     this.#copies = new TaskCopies(state, owner, homeTasks);
     this.#signals = new WorkerSignals(state, owner, this.#tasks);
   }
 
   activate(): void {
     this.sets.activate();
+    this.schedules.activate();
     this.#signals.activate();
     for (const appId of this.#state.tasks.appIds()) this.#tasks.review(appId);
   }
 
+  /** Throws if the worker must not start with its schedules. */
+  check(info: SessionInfo): void {
+    if (info.jobSet === undefined) this.schedules.check(info);
+    else this.sets.check(info.appId, info.jobSet);
+  }
+
   joined(session: Session): void {
-    const { appId } = session.info;
+    const { appId, tasks } = session.info;
     this.#tasks.joined(session);
     this.sets.joined(session);
+    this.schedules.review(appId, tasks?.keys() ?? []);
     // It may have an ordinary processor in the place of a task.
     if (this.#state.tasks.ofApp(appId).size > 0) this.#tasks.review(appId);
     this.#copies.review(appId);
@@ -52,7 +63,12 @@ export class Declarations {
 
   /** True if the session's claim must wait, because a declaration of its worker is about to become current. */
   isAwaitedBy(session: Session): boolean {
-    return this.#tasks.isAwaitedBy(session) || this.sets.isAwaitedBy(session);
+    return this.#tasks.isAwaitedBy(session) || this.sets.isAwaitedBy(session) || this.schedules.isAwaitedBy(session);
+  }
+
+  /** The highest declaration of the task that a connected worker has, with the arguments of its job. */
+  offered(appId: number, name: string): taskd.TaskDeclaration | undefined {
+    return this.#tasks.connected(appId, name).at(-1)?.declaration;
   }
 
   /** `Elections.expectedBack` for a task. */
@@ -76,6 +92,7 @@ export class Declarations {
     this.#signals.decide();
     this.#tasks.decide();
     this.sets.decide();
+    this.schedules.decide();
     this.#copies.decide();
   }
 
@@ -88,9 +105,17 @@ export class Declarations {
     else this.#copies.settled(appId);
   }
 
+  /** Call this when a JobsChanged that answers no client has taken effect. */
+  applied(message: taskd.JobsChanged): void {
+    if (message.ofTasks) return;
+    this.sets.applied(message);
+    this.schedules.review(message.appId, message.removals);
+  }
+
   appDeleted(appId: number): void {
     this.#tasks.forgotten(appId);
     this.sets.appDeleted(appId);
+    this.schedules.appDeleted(appId);
     this.#copies.review(appId);
   }
 }

@@ -4,21 +4,16 @@ import { digestOf } from '../../../../base/digest.js';
 import { invalid } from '../../../../base/errors.js';
 import { checkJobSet } from '../../../../model/job-set.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { withSortedTags } from './offered-tasks.js';
+import type { Job } from '../jobs/job-table.js';
 import type { Offered } from './ranks.js';
 
 export interface OfferedSet extends Offered<taskd.JobSet> {
   /** For the audit trail. */
   readonly author: taskd.Author.$Properties | null;
-  /** False if the worker only connects again. */
-  readonly isStarting: boolean;
 }
 
 /** Undefined if the worker has no job set. Throws INVALID or TOO_LARGE. */
-export function offeredSet(
-  { jobSet, isReconnecting }: taskd.AttachRequest,
-  author: OfferedSet['author'],
-): OfferedSet | undefined {
+export function offeredSet({ jobSet }: taskd.AttachRequest, author: OfferedSet['author']): OfferedSet | undefined {
   if (jobSet == null) return undefined;
   checkJobSet(jobSet);
   const jobs = (jobSet.jobs as taskd.JobPut[])
@@ -32,7 +27,7 @@ export function offeredSet(
     .map((put) => withSortedTags(jobSet.argumentsDigest?.length ? { ...put, arguments: null } : put));
   const named = taskd.JobSet.encode({ ...jobSet, jobs: stable }).finish();
   const hash = Buffer.from(digestOf(named)).toString('hex', 0, 8);
-  return { hash, declaration: taskd.JobSet.decode(bytes), author, isStarting: !isReconnecting };
+  return { hash, declaration: taskd.JobSet.decode(bytes), author };
 }
 
 /** What `put` says about its job, as a member of `set`. */
@@ -59,6 +54,19 @@ export function definitionOf(put: taskd.JobPut.$Properties, set: string): taskd.
 }
 
 /** A result of `definitionOf` without what only its check needs. Equal jobs then have equal encodings. */
-export function meaningOf(definition: taskd.JobPut): taskd.JobPut.$Properties {
+function meaningOf(definition: taskd.JobPut.$Properties): taskd.JobPut.$Properties {
   return { ...definition, isDialectUnnamed: null };
+}
+
+/** True if the job is as `definition` says, which is a result of `definitionOf`. */
+export function isStoredAs(job: Job, definition: taskd.JobPut.$Properties): boolean {
+  const stored = definitionOf({ ...job.wholePut, name: job.name }, job.policy.set);
+  const [a, b] = [stored, definition].map((each) => taskd.JobPut.encode(meaningOf(each)).finish());
+  return Buffer.compare(a!, b!) === 0;
+}
+
+/** For a hash. The order of tags means nothing, and differs in each Python process if they come from a set. */
+export function withSortedTags<T extends { readonly policy?: taskd.RunPolicy.$Properties | null }>(work: T): T {
+  const { policy } = work;
+  return policy?.tags?.length ? { ...work, policy: { ...policy, tags: [...policy.tags].sort() } } : work;
 }

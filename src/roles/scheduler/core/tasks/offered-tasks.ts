@@ -3,10 +3,12 @@
 import { digestOf } from '../../../../base/digest.js';
 import { ErrorCode, invalid, TaskdError } from '../../../../base/errors.js';
 import { priorityMax } from '../../../../model/job-definition.js';
+import { checkSchedules } from '../../../../model/job-set.js';
 import { runPolicyProblem } from '../../../../model/policy-rules.js';
 import { computableNames, declarationBytesMax } from '../../../../model/task-declaration.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { runSpec } from '../runs/retry-policy.js';
+import { definitionOf, withSortedTags } from './offered-set.js';
 import type { Offered } from './ranks.js';
 import type { TaskTable } from './task-table.js';
 
@@ -16,29 +18,47 @@ const appBytesMax = 32 * 1024 * 1024;
 
 type Offers = Map<string, Offered<taskd.TaskDeclaration>>;
 
-/** Undefined if the worker has no tasks. Throws INVALID or QUOTA, with the task's name. */
+/** Undefined if the worker has no tasks. Throws INVALID, TOO_LARGE or QUOTA, with the task's name. */
 export function offeredTasks({ appId, tasks, processors }: taskd.AttachRequest, table: TaskTable): Offers | undefined {
   if (tasks.length === 0) return undefined;
   const offers: Offers = new Map();
   const unclaimed = new Set(processors);
-  for (const declaration of tasks as taskd.TaskDeclaration[]) {
+  checkSchedules(tasks.flatMap(({ job }) => job ?? []));
+  for (const given of tasks as taskd.TaskDeclaration[]) {
+    const declaration = given.job == null ? given : withDefinition(given);
     const { name } = declaration;
     if (!unclaimed.delete(name)) throw invalid('each declared task needs a listed processor of its own');
     const problem = declarationProblem(declaration);
     if (problem !== '') throw invalid(`task "${name}": ${problem}`);
     const hash = hashOf(declaration);
     const known = table.find(appId, name);
-    // Thousands of workers then share one object.
-    offers.set(name, { hash, declaration: (known?.newest === hash && known.current) || declaration });
+    // Thousands of workers then share one object. But the stored declaration lacks the arguments of its job.
+    const isShared = known?.newest === hash && !declaration.job?.arguments?.length;
+    offers.set(name, { hash, declaration: (isShared && known.current) || declaration });
   }
   checkRoom(table, appId, offers);
   return offers;
 }
 
-const sizeOf = (declaration: taskd.TaskDeclaration): number => taskd.TaskDeclaration.encode(declaration).len;
+/** The copy has a buffer of its own. Decoded arguments are a view, which would keep the whole request in memory. */
+function withDefinition(declaration: taskd.TaskDeclaration): taskd.TaskDeclaration {
+  const bytes = taskd.TaskDeclaration.encode({ ...declaration, job: definitionOf(declaration.job!, '') }).finish();
+  return taskd.TaskDeclaration.decode(new Uint8Array(bytes));
+}
+
+/** What the log keeps of a declaration. Only the job has the arguments, so that they go when it is erased. */
+export function storedPart(declaration: taskd.TaskDeclaration): taskd.TaskDeclaration.$Properties {
+  const { job } = declaration;
+  return job == null ? declaration : { ...declaration, job: { ...job, arguments: null }, argumentsDigest: null };
+}
+
+const sizeOf = (declaration: taskd.TaskDeclaration): number =>
+  taskd.TaskDeclaration.encode(storedPart(declaration)).len;
 
 function declarationProblem(declaration: taskd.TaskDeclaration): string {
-  const { retry, timeoutMs, priority, policy, computed, schema, signals } = declaration;
+  const { name, retry, timeoutMs, priority, policy, computed, schema, signals, job } = declaration;
+  if (job != null && (job.name !== name || job.processor !== name))
+    return "its job must have the task's name, and the task as its processor";
   const bytes = sizeOf(declaration);
   if (bytes > declarationBytesMax)
     return `its declaration has ${bytes} bytes; at most ${declarationBytesMax} are allowed: leave its schema out`;
@@ -69,14 +89,10 @@ function withoutVarying(schema: string): string | undefined {
   }
 }
 
-/** For a hash. The order of tags means nothing, and differs in each Python process if they come from a set. */
-export function withSortedTags<T extends { readonly policy?: taskd.RunPolicy.$Properties | null }>(work: T): T {
-  const { policy } = work;
-  return policy?.tags?.length ? { ...work, policy: { ...policy, tags: [...policy.tags].sort() } } : work;
-}
-
 function hashOf(declaration: taskd.TaskDeclaration): string {
-  const stable = withSortedTags({ ...declaration, schema: withoutVarying(declaration.schema)! });
+  const { schema, job, argumentsDigest } = declaration;
+  const stableJob = job && withSortedTags(argumentsDigest.length > 0 ? { ...job, arguments: null } : job);
+  const stable = withSortedTags({ ...declaration, schema: withoutVarying(schema)!, job: stableJob ?? null });
   const bytes = taskd.TaskDeclaration.encode(stable).finish();
   return Buffer.from(digestOf(bytes)).toString('hex', 0, 8);
 }

@@ -3,7 +3,7 @@
  * the current one, one batch makes the app's jobs equal to it:
  *
  * - A declared job is created or changed, and keeps its pause. One that has no set keeps none, so that `jobs.sync` of the
- *   program's previous release still works. One of another set moves to this set.
+ *   program's previous release still works. One of another set moves to this set, and so does one that `isDeclared`.
  * - A job that no connected worker of the set declares is retired: see `Job.isRetired`.
  * - A job that the connected workers of two sets declare belongs to the set that has changed last. When it leaves that set,
  *   it moves to the other.
@@ -21,7 +21,7 @@ import type { Job } from '../jobs/job-table.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
 import { Elections, type Office } from './elections.js';
-import { definitionOf, meaningOf, type OfferedSet } from './offered-set.js';
+import { definitionOf, isStoredAs, type OfferedSet } from './offered-set.js';
 import type { Offered } from './ranks.js';
 import type { SetEntry } from './set-table.js';
 import { unusedMs } from './task-office.js';
@@ -65,9 +65,9 @@ export class SetOffice implements Office<taskd.JobSet> {
   }
 
   joined(session: Session): void {
-    const { appId, jobSet } = session.info;
+    const { appId, jobSet, isStarting } = session.info;
     this.#elections.joined(session);
-    if (!jobSet?.isStarting || this.decidesFor(appId) !== true) return;
+    if (jobSet === undefined || !isStarting || this.decidesFor(appId) !== true) return;
     const { name } = jobSet.declaration;
     if (this.#isCurrent(appId, jobSet) && !this.#due.get(appId)?.has(name)) this.#makeDue(appId, name, jobSet);
   }
@@ -81,6 +81,11 @@ export class SetOffice implements Office<taskd.JobSet> {
     if (jobSet === undefined) return false;
     const isOpen = [this.#due, this.#regrouped].some((sets) => sets.get(appId)?.has(jobSet.declaration.name));
     return isOpen || this.#elections.isAwaitedBy(session);
+  }
+
+  /** True if workers have declared the set, and none of them is connected. */
+  isVacant(appId: number, name: string): boolean {
+    return this.ranksOf(appId).has(name) && this.#elections.connected(appId, name).length === 0;
   }
 
   mixed(): Iterable<[appId: number, name: string]> {
@@ -141,9 +146,9 @@ export class SetOffice implements Office<taskd.JobSet> {
   abandoned(appId: number, vacantMsByName: ReadonlyMap<string, number>): string[] {
     const isCrowded = this.#currentIn(appId).length > appSetsMax / 2;
     const isUnused = (name: string): boolean =>
-      [...namesOf(this.ranksOf(appId).get(name)!.current)].every((job) => {
-        const set = this.#inForce(appId, job)?.policy.set;
-        return set !== name && set !== '';
+      [...namesOf(this.ranksOf(appId).get(name)!.current)].every((each) => {
+        const job = this.#inForce(appId, each);
+        return job?.policy.set !== name && !isLoose(job);
       });
     return [...vacantMsByName].flatMap(([name, vacantMs]) =>
       (isCrowded || vacantMs >= unusedMs) && isUnused(name) ? name : [],
@@ -211,8 +216,8 @@ export class SetOffice implements Office<taskd.JobSet> {
     const removals: taskd.JobVersion[] = [];
     const store = (put: taskd.JobPut.$Properties, into: string): void => {
       const job = this.#state.jobs.find(appId, put.name!);
-      const next = definitionOf(put, job?.put !== undefined && job.policy.set === '' ? '' : into);
-      if (job?.isInForce && isSame(next, definitionOf({ ...job.wholePut, name: job.name }, job.policy.set))) return;
+      const next = definitionOf(put, isLoose(job) ? '' : into);
+      if (job?.isInForce && isStoredAs(job, next)) return;
       puts.push(Object.assign(next, { paused: job?.paused ?? false }));
     };
     for (const put of declared) {
@@ -224,7 +229,7 @@ export class SetOffice implements Office<taskd.JobSet> {
     const earlier = namesOf(this.ranksOf(appId).get(set)?.current);
     for (const job of mayRetire ? this.#state.jobs.ofApp(appId) : []) {
       const { name, version, policy } = job;
-      const isMember = policy.set === set || (policy.set === '' && earlier.has(name));
+      const isMember = policy.set === set || (isLoose(job) && earlier.has(name));
       if (!job.isInForce || !isMember || names.has(name) || removals.length === batchJobsMax) continue;
       const rival = rivals.get(name);
       const extra = extras.get(name);
@@ -280,6 +285,5 @@ export class SetOffice implements Office<taskd.JobSet> {
 
 const namesOf = (set: taskd.JobSet | undefined): Set<string> => new Set(set?.jobs.map(({ name }) => name!));
 
-function isSame(a: taskd.JobPut, b: taskd.JobPut): boolean {
-  return Buffer.compare(taskd.JobPut.encode(meaningOf(a)).finish(), taskd.JobPut.encode(meaningOf(b)).finish()) === 0;
-}
+/** True for a job that a client has stored without a set. */
+const isLoose = (job: Job | undefined): boolean => job?.put !== undefined && job.policy.set === '' && !job.isDeclared;

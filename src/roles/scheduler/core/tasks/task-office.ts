@@ -4,7 +4,7 @@ import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
 import type { Office } from './elections.js';
-import { appTasksMax } from './offered-tasks.js';
+import { appTasksMax, storedPart } from './offered-tasks.js';
 import type { Offered } from './ranks.js';
 import type { HomeTasks } from './task-copies.js';
 import type { TaskEntry } from './task-table.js';
@@ -50,7 +50,8 @@ export class TaskOffice implements Office<taskd.TaskDeclaration> {
   }
 
   elect(appId: number, name: string, offered: Offered<taskd.TaskDeclaration> | undefined): boolean {
-    const message = { epoch: this.#state.ownership.epoch, appId, name, ...offered };
+    const stored = offered && { hash: offered.hash, declaration: storedPart(offered.declaration) };
+    const message = { epoch: this.#state.ownership.epoch, appId, name, ...stored };
     this.#owner.decisions.add(taskd.RecordType.TASK_DECLARED, taskd.TaskDeclared.encode(message).finish());
     return true;
   }

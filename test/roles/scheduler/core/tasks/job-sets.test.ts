@@ -15,8 +15,8 @@ type Jobs = Record<string, taskd.JobPut.$Properties>;
 const slow = { cron: `every ${1_000 * dayMs}` };
 const putsOf = (jobs: Jobs) => Object.entries(jobs).map(([name, job]) => ({ name, processor: 'job', ...job }));
 
-function offer(jobs: Jobs, name = 'web', isReconnecting = false) {
-  const request = { jobSet: { name, jobs: putsOf(jobs) }, isReconnecting };
+function offer(jobs: Jobs, name = 'web') {
+  const request = { jobSet: { name, jobs: putsOf(jobs) } };
   return offeredSet(taskd.AttachRequest.decode(taskd.AttachRequest.encode(request).finish()), { name: 'ann' })!;
 }
 
@@ -38,8 +38,8 @@ class Sets extends Harness {
     return shard;
   }
 
-  start(...args: Parameters<typeof offer>): number {
-    return this.worker(`w${++this.#workers}`, { jobSet: offer(...args) });
+  start(jobs: Jobs, name?: string, isReconnecting = false): number {
+    return this.worker(`w${++this.#workers}`, { jobSet: offer(jobs, name), isStarting: !isReconnecting });
   }
 
   stop(session: number): void {
@@ -65,6 +65,7 @@ class Sets extends Harness {
       capacity: 1,
       weight: 1,
       jobSet: offer(jobs),
+      isStarting: true,
     });
   }
 

@@ -33,9 +33,6 @@ class Command(BaseCommand):
         try:
             worker = _create_worker(flags["backend"], flags["queue"])
             apply_flags(worker, flags)
-            if worker._more_jobs and worker._job_set is None:
-                text = 'the schedules of %s are not stored: give OPTIONS["job_set"] or --job-set a name, such as "web"'
-                logger.warning(text, ", ".join(sorted(worker._more_jobs)))
             db.connections.close_all()  # Checks and imports may have queried, but only the slots need connections.
             worker.run()
         except TaskdError as error:
