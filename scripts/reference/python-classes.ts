@@ -123,5 +123,5 @@ export const pythonClasses: readonly PythonClass[] = [
   { answer: erased, required: 'undo_incomplete' },
   { answer: retention, required: 'succeeded failed' },
   { answer: synced, required: 'created changed unchanged removed', optional: 'unscheduled' },
-  { answer: sentSignal, required: 'id is_duplicate', optional: 'processor' },
+  { answer: sentSignal, required: 'id is_duplicate' },
 ];

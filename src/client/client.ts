@@ -37,7 +37,6 @@ import { Jobs } from './jobs/jobs.js';
 import { KnownClasses } from './jobs/known-classes.js';
 import { Runs } from './jobs/runs.js';
 import { ShardLog } from './jobs/shard-log.js';
-import { SharedKeyWarnings } from './jobs/shared-keys.js';
 import type { ReplyOptions, TaskSignalOptions } from './jobs/signal-message.js';
 import { Tasks } from './jobs/task-list.js';
 import { TaskRuns } from './jobs/task-runs.js';
@@ -294,14 +293,12 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     const controls = new Controls(network.clock, schedulers);
     const logger: Pick<Logger, 'warn'> = { warn: (...line) => runtimeOf(options).logger.warn(...line) };
     this.jobs = new Jobs(schedulers, log, controls, this.payloads, logger, this.#codec);
-    const sharedKeys = new SharedKeyWarnings(logger);
     const sources = {
       clock: network.clock,
       schedulers,
       waits: new Waits(network.clock, schedulers),
       brokers: network.topics,
       payloads: this.payloads,
-      sharedKeys,
       logger,
       ...decoding,
     };
@@ -318,7 +315,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.alarms = new Alarms(schedulers);
     this.audit = new Audit(network, schedulers);
     this.topics = new Topics(network.topics);
-    this.outboxLink = new OutboxLink(network, schedulers, log, this.payloads, sharedKeys);
+    this.outboxLink = new OutboxLink(network, schedulers, log, this.payloads);
   }
 
   /**
@@ -390,7 +387,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Sends a signal as `signal` does, and resolves with the value that the flow passes to the message's `reply`. It waits
-   * and rejects like `runs.ask`. It also rejects with CONFLICT if a run of another task has the key, and has got the signal.
+   * and rejects like `runs.ask`.
    */
   ask<A, R, S, N extends keyof S & string, L = never, M = AnySends>(
     task: DeclaredTask<A, R, S, L, M>,

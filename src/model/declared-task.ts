@@ -67,8 +67,7 @@ export interface TaskReferences {
  * The settings of a task's runs, and of its job if it has a schedule. They mean the same as in `runs.submit` and `jobs.put`.
  * `O` is the type of the arguments that `run` gets, and `A` the type that is submitted.
  *
- * They also hold for a run that began by name, except those that could drop it: `idempotencyKey`, `debounce`, `overlap`,
- * `startWithinMs` and `delayMs`.
+ * They also hold for a run that began by name, except `debounce`, `overlap` and `delayMs`.
  */
 export interface TaskSettings<O = unknown, A = O>
   extends Omit<RunPolicy, 'key' | 'labels' | 'uses' | 'summary'>,

@@ -417,12 +417,17 @@ export function runSubmit(
     policy: runPolicyOf(submission, 'run', items),
     idempotencyKey: checkedIdempotencyKey(submission),
     idempotencyMs: submission.idempotencyKey === undefined ? 0 : (submission.idempotencyMs ?? dayMs),
+    followsTask: true,
   };
   if (submission.debounce !== undefined) addDebounce(record, submission.debounce);
   return record;
 }
 
-function checkedIdempotencyKey({ idempotencyKey: key, idempotencyMs }: Submission): string {
+/** @internal */
+export function checkedIdempotencyKey({
+  idempotencyKey: key,
+  idempotencyMs,
+}: Pick<Submission, 'idempotencyKey' | 'idempotencyMs'>): string {
   if (key === undefined && idempotencyMs === undefined) return '';
   checkInteger(idempotencyMs, 'idempotencyMs', 0, idempotencyMsMax);
   const problem = lengthProblem('idempotencyKey', checkedText(key, 'idempotencyKey'), runKeyBytesMax);

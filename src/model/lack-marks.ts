@@ -5,15 +5,17 @@
 import type { taskd } from '../net/wire/generated/messages.js';
 
 /** The settings that a worker computes for a run that began by name. */
-export const computables = ['key', 'labels', 'uses'] as const;
+export const computables = ['key', 'labels', 'uses', 'idempotencyKey'] as const;
 export type Computable = (typeof computables)[number];
+/** Those that have a mark. */
+export const markables = ['key', 'labels', 'uses'] as const;
 
 export const markOf = (setting: Computable): { name: string; value: string } => ({
   name: `taskd.no-${setting}`,
   value: 'true',
 });
 
-const markNames = computables.map((setting) => markOf(setting).name);
+const markNames = markables.map((setting) => markOf(setting).name);
 
 export const isMark = ({ name }: taskd.Label.$Properties): boolean => markNames.includes(name!);
 
@@ -31,6 +33,6 @@ export function unpreparedWarning(tasks: readonly string[]): string {
 
 /** For the log of the worker whose function has failed. */
 export function failureWarning(task: string, setting: Computable, error: string): string {
-  const effect = 'Unless another worker computes that setting, the run executes without it';
+  const effect = 'Unless another worker computes that setting, the run becomes a dead letter';
   return `the function for the ${setting} of task "${task}" has failed for a run that began by name. ${effect}: make the function work for such arguments. The error: ${error}`;
 }

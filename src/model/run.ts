@@ -121,6 +121,7 @@ export function runOf(view: taskd.RunView): Run {
   if (view.argumentsArtifact) run.argumentsArtifact = view.argumentsArtifact;
   if (view.resultArtifact) run.resultArtifact = view.resultArtifact;
   if (view.replayOf != null) run.replayOf = formatRunId(shard, view.replayOf);
+  if (view.duplicateOf != null) run.duplicateOf = formatRunId(shard, view.duplicateOf);
   if (links?.originals?.some((each) => each !== view.replayOf))
     run.originals = links.originals.map((each) => formatRunId(shard, each));
   const settings = settingsIn(view);
@@ -194,11 +195,6 @@ export interface Submitted<P extends string = string> {
    * you. It may also be set for an old run that only the history has.
    */
   readonly state?: FinalState;
-  /**
-   * For a duplicate: set if the earlier run belongs to another processor, whose name this is. Your work was then not
-   * submitted, and the result of `id` is not its result. The client also logs a warning.
-   */
-  readonly processor?: string;
 }
 
 /** The result of a submission, with facts of its run. @internal */

@@ -13,7 +13,7 @@ import { isSet } from './setting-catalogue.js';
 export const inheritable = [
   'attemptsMax', 'delaysMs', 'timeoutMs', 'priority', 'key', 'concurrency', 'rate', 'share', 'ordered', 'labels', 'uses',
   'strategy', 'tags', 'worker', 'workerZone', 'parts', 'broadcast', 'summary', 'overlap', 'startWithinMs', 'finishWithinMs',
-  'allowFailures',
+  'allowFailures', 'idempotencyKey',
 ] as const;
 export type Inheritable = (typeof inheritable)[number];
 
@@ -43,8 +43,8 @@ export function isOwn({ inherited, explicit }: Origins, bit: number, hasValue: b
 
 /** The bits of the settings that a declaration has, as constants or as functions. */
 export function declaredBits(declaration: taskd.TaskDeclaration.$Properties): number {
-  const { retry, policy, timeoutMs, priority, computed } = declaration;
-  const values: Partial<Record<Inheritable, unknown>> = { ...policy, ...retry, timeoutMs, priority };
+  const { retry, policy, timeoutMs, priority, idempotencyKey, computed } = declaration;
+  const values: Partial<Record<Inheritable, unknown>> = { ...policy, ...retry, timeoutMs, priority, idempotencyKey };
   return inheritable.reduce(
     (bits, name) => (isSet(values[name]) || computed?.includes(name) ? bits | Bit[name] : bits),
     0,

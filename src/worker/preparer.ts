@@ -1,6 +1,9 @@
 /** Answers the owner's requests for the settings that a task computes. See proto/preparations.proto. */
 
 import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { checkedIdempotencyKey } from '../model/job-definition.js';
+import type { Computable } from '../model/lack-marks.js';
+import { runPolicyOf } from '../model/policy.js';
 import { attached } from '../model/values/detached.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { answerPreparations } from '../net/wire/methods.js';
@@ -20,6 +23,13 @@ const loadsMax = 4;
 export type Prepared = Omit<taskd.PreparationAnswer.$Properties, 'number' | 'problem'>;
 
 export type Asked = Pick<taskd.Preparation, 'processor' | 'arguments' | 'settings'>;
+
+/** Returns the field of an answer for what a task's function has returned. Throws INVALID for an invalid value. */
+export function preparedValue(setting: Computable, value: unknown): Prepared {
+  const given = { [setting]: value };
+  if (setting === 'idempotencyKey') return { idempotencyKey: checkedIdempotencyKey(given) };
+  return { [setting]: runPolicyOf(given, 'run')?.[setting] };
+}
 
 /** Never throws or rejects. `signal` is aborted when the answer is no longer needed. */
 export type Prepare = (asked: Asked, signal: AbortSignal) => Prepared | Promise<Prepared>;

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { freePort, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
-import { startTestServer } from '../../src/embedded/test-server.js';
 import type { DeclaredTask } from '../../src/model/declared-task.js';
 import { parseJobFile } from '../../src/programs/taskctl/job-file.js';
 import { jobJson } from '../../src/text/job-views.js';
@@ -94,72 +93,41 @@ t.test('a search, a count and an erasure name the tasks of runs that have ended 
   t.same(await erase(labels), { total: 0, done: 0, skipped: 0 });
 });
 
-t.test('a run executes without the setting whose function fails, and its log says why', async (t) => {
+t.test("a run dies if a function of its task fails, and its error and the worker's log say why", async (t) => {
   const app = 'failing';
-  const keyed: unknown[] = [];
   const total = task({
     app,
     name: 'total',
-    key: (args: { tenant: string; team: string }) => {
-      keyed.push(args);
-      return args.tenant.toLowerCase();
-    },
+    key: (args: { tenant: string; team: string }) => args.tenant.toLowerCase(),
     labels: (args: { team: string }) => ({ team: args.team }),
-    run: (_: unknown, { call }: ProcessorContext) => call('child', { processor: 'child' }),
+    run: () => 'done',
   });
-  await work(t, total as never, task({ app, name: 'child', run: (_, { labels }) => labels }));
-  const finished = async (args: unknown, more = {}) => {
-    const { id } = await runs.submit(app, { processor: 'total', arguments: args, ...more });
-    t.equal((await runs.result(id)).state, 'SUCCEEDED');
-    let log = '';
-    for await (const { text } of runs.logs(id)) log += text;
-    const { key, labels, value } = await runs.get(id);
-    return { key, labels, log, ofChild: value };
-  };
-  const own = await finished({ team: 'a' }, { key: 'own' });
-  t.same([own.key, own.labels, own.log, keyed], ['own', { team: 'a' }, '', []]);
-  const thrown = await finished({ team: 'a' });
-  t.same([thrown.labels, thrown.ofChild], [{ 'taskd.no-key': 'true', team: 'a' }, { team: 'a' }]);
-  t.match(thrown.log, /without the key of task "total".*TypeError/s);
+  await work(t, total as never, task({ app, name: 'part', run: () => 1 }));
+  const finished = async (args: unknown, more = {}) =>
+    runs.result((await runs.submit(app, { processor: 'total', arguments: args, ...more })).id);
+  t.match(await finished({ team: 'a' }, { key: 'own' }), { value: 'done', key: 'own', labels: { team: 'a' } });
+  const error = /no worker could compute the key of task "total".*TypeError/s;
+  t.match(await finished({ team: 'a' }), { state: 'DEAD', attempt: 0, error, labels: { team: 'a' } });
   t.ok(common.logger.lines.some(({ message }) => /the key of task "total".*TypeError/s.test(message)));
-  t.equal((await runs.searchPage({ app, labels: { team: 'a' } })).unpreparedTasks, undefined);
-  const invalid = await finished({ tenant: 'Acme' });
-  t.same([invalid.key, invalid.labels], ['acme', { 'taskd.no-labels': 'true' }]);
-  t.match(invalid.log, /without the labels of task "total".*give a string/s);
-  t.same((await runs.searchPage({ app, labels: { team: 'a' } })).unpreparedTasks, ['total']);
+  t.match(await finished({ tenant: 'Acme' }), { state: 'DEAD', error: /the labels of task "total".*give a string/s });
+  const { id } = await runs.map(app, { processor: 'part', items: [1, 2], summary: 'total' });
+  t.match(await runs.result(id), { state: 'DEAD', error });
 });
 
-t.test(
-  'a delayed run without its labels skips the budget that counts by one, and its log has the early warnings',
-  async (t) => {
-    const { servers, advance, close } = await startTestServer();
-    const labels = (args: { tenant: string }) => ({ tenant: args.tenant });
-    const sync = task({ app: 'late', name: 'sync', labels, uses: { plan: 1 }, run() {} });
-    const worker = new Worker({ ...common, servers, tasks: [sync] });
-    const own = new TaskdClient({ ...common, servers });
-    t.teardown(async () => {
-      await worker.stop();
-      await own.close();
-      await close();
-    });
-    await own.budgets.put('late', 'plan', { per: 'tenant', concurrency: 1 });
-    await worker.start();
-    const { id } = await own.runs.submit('late', { processor: 'sync', arguments: {}, delayMs: 3_600_000 });
-    for await (const _ of own.runs.logs(id, { follow: true })) break;
-    await advance(3_600_000);
-    t.match(await own.runs.get(id), { state: 'SUCCEEDED', labels: { 'taskd.no-labels': 'true' } });
-    let log = '';
-    for await (const { text } of own.runs.logs(id)) log += text;
-    t.match(log, /without the budget "plan".*without the labels/s);
-  },
-);
-
-t.test("a map's summary executes although its task's functions fail for the map's arguments", async (t) => {
-  const app = 'summing';
-  const key = (args: { tenant: string }) => args.tenant.toLowerCase();
-  await work(t, task({ app, name: 'part', run: () => 1 }), task({ app, name: 'sum', key, run: () => 'done' }));
-  const { id } = await runs.map(app, { processor: 'part', items: [1, 2], summary: 'sum' });
-  t.match(await runs.result(id), { state: 'SUCCEEDED', value: 'done' });
+t.test('over HTTP, a duplicate gives the outcome of the first run, unless the key is switched off', async (t) => {
+  const app = 'twice';
+  let charges = 0;
+  await work(t, task({ app, name: 'charge', idempotencyKey: (order: string) => order, run: () => ++charges }));
+  const api = `http://127.0.0.1:${adminPort}/api/v1`;
+  const json = async (answer: Promise<Response>) => (await (await answer).json()) as { id: string; result: number };
+  const awaited = async (more = {}) => {
+    const body = JSON.stringify({ processor: 'charge', arguments: 'A-7', ...more });
+    const headers = { 'content-type': 'application/json' };
+    const { id } = await json(fetch(`${api}/apps/${app}/runs`, { method: 'POST', headers, body }));
+    return (await json(fetch(`${api}/runs/${id}?waitMs=30000`))).result;
+  };
+  t.same([await awaited(), await awaited()], [1, 1]);
+  t.same([await awaited({ switchedOff: ['idempotencyKey'] }), await awaited({ fromTask: [] })], [2, 3]);
 });
 
 t.test("refused arguments make a dead letter with the schema's error, and its replay is computed again", async (t) => {

@@ -53,7 +53,7 @@ t.test('two tasks never share a declared idempotency key, and none gets the resu
     t.same([await client.run(charge, 7), await client.run(receipt, 7)], ['charge', 'receipt']);
     t.match(await client.runs.withKey(app, 'receipt:7'), { processor: 'receipt' });
     await client.run(charge, 8, { idempotencyKey: 'shared' });
-    const conflict = { code: ErrorCode.CONFLICT, message: /"receipt" was not run, because run \S+ of "charge"/ };
+    const conflict = { code: ErrorCode.CONFLICT, message: /"receipt" was not run, because a run of "charge"/ };
     await t.rejects(client.run(receipt, 8, { idempotencyKey: 'shared' }), conflict);
   }),
 );

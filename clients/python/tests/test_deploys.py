@@ -13,22 +13,36 @@ from test_tasks import YEARLY, Line, send
 import taskd
 
 
-def test_no_task_returns_the_result_of_another(
-    client: taskd.Client, worker: taskd.Worker, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_key_of_another_task_is_refused(client: taskd.Client, worker: taskd.Worker) -> None:
     charge, ship = (worker.task(send, name=name).options(idempotency_key="order-7") for name in ("charge", "ship"))
-    calls: list[Callable[[], object]] = [
-        lambda: ship.run("ann"),
-        lambda: client.run(ship, "ann"),
-        lambda: asyncio.run(ship.arun("ann")),
-        lambda: ship.result(str(ship.submit_many(["ann"])[0])),
-    ]
     with worker:
         assert charge.run("ann") == charge.run("bob") == "ann of own"
-        for call in calls:
-            with pytest.raises(taskd.Conflict, match="belongs to 'charge', so it has no result of 'ship'"):
-                call()
-    assert len([each for each in caplog.messages if "a run of 'charge' has its key" in each]) == 1
+        for call in (ship.submit, ship.run, lambda name: asyncio.run(ship.arun(name))):
+            with pytest.raises(taskd.Conflict, match='a run of "charge" has its idempotency key'):
+                call("ann")
+        with pytest.raises(taskd.SubmitManyFailed) as failed:
+            ship.submit_many(["ann"])
+        assert isinstance(failed.value.outcomes[0], taskd.Conflict)
+        with pytest.raises(taskd.Conflict, match="belongs to 'charge', so it has no result of 'ship'"):
+            ship.result(charge.submit("ann"))
+
+
+def test_a_run_by_name_gets_the_idempotency_key(
+    server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str
+) -> None:
+    @worker.task(idempotency_key=lambda order: order or None)
+    def charge(ctx: taskd.Context, order: str) -> str:
+        return ctx.run_id
+
+    async def awaited(run_id: str) -> Any:
+        async with taskd.AsyncClient(server.url) as own:
+            return await own.result(run_id, timeout=60)
+
+    first, second, *keyless = (client.submit(app, "charge", order) for order in ("a", "a", "", ""))
+    with worker:
+        assert client.result(second, timeout=60) == asyncio.run(awaited(second)) == charge.run("a") == first
+        assert client.result(second, timeout=0) == client.get(second).duplicate_of == first
+        assert [client.result(each, timeout=60) for each in keyless] == keyless
 
 
 def test_a_run_that_a_task_awaits_with_a_timeout_uses_its_place(
@@ -113,10 +127,12 @@ def test_a_run_by_name_gets_computed_settings(
         assert failed.value.run.attempt == 0
         assert result("raises", "other", key="own") == ["own", {"a": "other"}]
         assert "KeyError" not in caplog.text
-        assert result("raises", "other") == [None, {"a": "other", "taskd.no-key": "true"}]
+        with pytest.raises(taskd.RunFailed, match=r"could compute the key of task .*KeyError"):
+            result("raises", "other")
         assert "the key of task 'raises'" in caplog.text
         for tenant in ("number", "huge"):
-            assert result("invalid", tenant) == [tenant, {"taskd.no-labels": "true"}]
+            with pytest.raises(taskd.RunFailed, match="could compute the labels"):
+                result("invalid", tenant)
         assert len(re.findall("the labels of task .invalid. has failed", caplog.text)) == 2
         assert client.count(app=app, labels={"a": "b"}).unprepared_tasks == ("invalid", "price_of")
 
@@ -243,12 +259,11 @@ def test_a_replay_computes_labels_again_and_keeps_those_of_the_caller(
         assert client.result(replayed, timeout=60) == {"tenant": "right", "right": "yes", "team": "caller"}
 
 
-def test_no_task_returns_the_reply_of_another(worker: taskd.Worker, caplog: pytest.LogCaptureFixture) -> None:
+def test_no_task_returns_the_reply_of_another(worker: taskd.Worker) -> None:
     def flow(ctx: taskd.Context) -> None: ...
 
     cart, wishes = (worker.task(flow, name=name).options(idempotency_key="ann") for name in ("cart", "wishes"))
-    run_id = cart.submit()
-    assert wishes.signal(None, "add").id == run_id
-    assert "a run of 'cart' has its key" in caplog.text
-    with pytest.raises(taskd.Conflict, match="belongs to 'cart'"):
-        wishes.ask(None, "add", timeout=60)
+    cart.submit()
+    for send_signal in (wishes.signal, wishes.ask):
+        with pytest.raises(taskd.Conflict, match='a run of "cart" has its idempotency key'):
+            send_signal(None, "add")

@@ -184,7 +184,7 @@ export async function performAll<T>(
   return true;
 }
 
-export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'labels' | 'settings'>;
+export type Startable = Pick<Run, 'app' | 'job' | 'processor' | 'labels' | 'settings'> & Partial<Pick<Run, 'id'>>;
 
 /** The fields of a request that starts a run. */
 export interface Given {
@@ -198,11 +198,12 @@ export interface Given {
 }
 
 /** Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. */
-export async function startRun({ app, job, processor, settings = {} }: Startable, given: Given): Promise<string> {
+export async function startRun({ id, app, job, processor, settings = {} }: Startable, given: Given): Promise<string> {
   // With the idempotency key, the submission would be a duplicate of the earlier run.
   const { idempotencyKey: _key, idempotencyMs: _keyMs, ...copied } = settings;
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
-  const body = job === null ? { processor, ...copied, byHand: true, ...given } : given;
+  const switchedOff = id === undefined ? [] : ['idempotencyKey'];
+  const body = job === null ? { processor, ...copied, switchedOff, byHand: true, ...given } : given;
   return (await send<{ id: string }>('POST', path, body)).id;
 }
 

@@ -63,6 +63,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   error: '错误',
   none: '无',
   replayOf: '重放自',
+  duplicateOf: '重复于',
   why: '正在等待',
   filterApps: '筛选应用',
   filterJobs: '搜索名称、描述、负责人或任务定义',

@@ -62,6 +62,7 @@ export const english = {
   error: 'Error',
   none: 'none',
   replayOf: 'Replay of',
+  duplicateOf: 'Duplicate of',
   why: 'Waits for',
   filterApps: 'Filter apps',
   filterJobs: 'Search names, descriptions, owners and tasks',

@@ -166,6 +166,11 @@ function Facts({ of: run, throttles }: { of: Run; throttles: Timeline['throttles
           <a href={linkTo(['runs', run.replayOf])}>{run.replayOf}</a>
         </Pair>
       )}
+      {run.duplicateOf !== undefined && (
+        <Pair title={text('duplicateOf')}>
+          <a href={linkTo(['runs', run.duplicateOf])}>{run.duplicateOf}</a>
+        </Pair>
+      )}
       <Links of={run} />
       <RunPolicies of={run} />
     </dl>

@@ -3,11 +3,13 @@ import { setImmediate } from 'node:timers/promises';
 import type { Run } from '../../model/run.js';
 import type { ControlClient } from '../operations/control-client.js';
 
-/** Waits up to `waitMs` for the run to end, then returns it in its current state. */
+/** Waits up to `waitMs` for the run to end, then returns it in its current state. For a duplicate, that is the first run. */
 export async function ended(client: ControlClient, id: string, waitMs: number, signal: AbortSignal): Promise<Run> {
   const run = await client.runs.result(id, { timeoutMs: waitMs, signal }).catch(() => undefined);
   // A result doesn't load large arguments.
-  return run === undefined || run.argumentsArtifact !== undefined ? client.runs.get(id) : run;
+  if (run !== undefined && run.argumentsArtifact === undefined) return run;
+  const found = await client.runs.get(id);
+  return found.duplicateOf === undefined ? found : client.runs.get(found.duplicateOf);
 }
 
 /** Waits up to `waitMs` until one of the runs has ended or can't be read. Returns the ids of all such runs. */

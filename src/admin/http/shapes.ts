@@ -286,12 +286,6 @@ export const duplicateState: z.ZodType = runState
   .optional()
   .describe('For a duplicate whose earlier run has expired, or is only in the history: how that run has ended');
 
-export const otherProcessor: z.ZodType = text
-  .optional()
-  .describe(
-    'Set if a run of another processor has the idempotency key: the name of that processor. No run was submitted then, and "id" is the other run',
-  );
-
 export const submitted: z.ZodType = namedObject('Submitted', {
   id: text.describe('Id of the run, such as 3:1742'),
   isDuplicate: z
@@ -301,7 +295,6 @@ export const submitted: z.ZodType = namedObject('Submitted', {
       'Set if an earlier run has the idempotency key, or made "overlap" skip this one. "id" then refers to that run',
     ),
   state: duplicateState,
-  processor: otherProcessor,
   created: z.iso
     .datetime()
     .optional()

@@ -11,6 +11,9 @@ export type SubmitOutcome = Submitted | Refused;
 
 export function submissionOf({ processor, runAt, ...settings }: SubmissionBody, traceparent?: string): Submission {
   const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
+  // A caller that has the task has given the run its idempotency key, or none.
+  if (settings.fromTask != null && !settings.idempotencyKey)
+    settings.switchedOff = [...(settings.switchedOff ?? []), 'idempotencyKey'];
   return { ...workOf({ ...settings, runAtMs, traceparent }), processor };
 }
 

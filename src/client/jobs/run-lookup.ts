@@ -15,7 +15,6 @@ import type { ClientNetwork, TopicSource } from '../client-network.js';
 import type { Waits } from '../waits/waits.js';
 import { type Decoding, formatOfRun } from './known-classes.js';
 import { isFromLostLog, type RunFolders, type RunRange } from './run-folders.js';
-import type { SharedKeyWarnings } from './shared-keys.js';
 
 /** How many times `result` asks again for a missing run while the scheduler may still be reading a replaced broker. */
 const missesMax = 15;
@@ -30,7 +29,6 @@ export interface RunSources extends Decoding {
   readonly jobsTopic?: ClientNetwork['jobsTopic'];
   readonly payloads: LargePayloads;
   readonly folders: RunFolders;
-  readonly sharedKeys: SharedKeyWarnings;
   readonly logger: Pick<Logger, 'warn'>;
 }
 

@@ -44,7 +44,7 @@ export async function runResult<V>(
     if (own !== undefined) {
       const outcome = await wait.shared({ id: 0, jobsTopicId: own.jobsTopicId, ownRun: run }, ownWaitMs, signal);
       const ended = outcome?.ended as taskd.RunView | null | undefined;
-      if (ended != null && isWhole(ended, own)) {
+      if (ended != null && ended.duplicateOf == null && isWhole(ended, own)) {
         ended.arguments = own.arguments;
         const whole = runOf(ended);
         return withValue<Ended<V>>(whole, formatOfRun(sources, whole));
@@ -108,6 +108,11 @@ async function anyResult<V>(
         continue;
       }
       if (await lookup.isOtherRun(run, deadline())) break;
+      if (run.duplicateOf !== undefined) {
+        wait.end();
+        // The catch below is for errors about this id.
+        return anyResult(sources, wait, run.duplicateOf, beganMs, timeoutMs, signal);
+      }
       if (run.resultArtifact !== undefined) {
         run = await sources.payloads.run(run, { limitMs: Math.max(fetchMsMin, endMs - clock.monotonicMs()) });
       }

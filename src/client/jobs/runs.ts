@@ -620,6 +620,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Rejects with DEADLINE after `timeoutMs` (default: no timeout). A number as `options` means `timeoutMs`. Neither a
    * timeout nor an abort cancels the run.
    *
+   * For a run with `duplicateOf`, it waits for that other run instead, and resolves with it.
+   *
    * In a processor, use `context.call` instead. A processor that awaits `result` keeps its slot, which the awaited run
    * may need. The worker warns if all its slots are held that way. Without a timeout or a signal, the call rejects with
    * INVALID if the awaited run waits for the processor's own run to end, as a later run of the same ordered key does.

@@ -33,8 +33,6 @@ export interface AcceptedSignal {
   readonly id: string;
   readonly isDuplicate: boolean;
   readonly ticket: ReplyTicket;
-  /** Set if the signal was to start a run of one processor, but a run of this other one had the key. */
-  readonly processor?: string;
 }
 
 /** One call. `V` is what it resolves with. */
@@ -53,8 +51,6 @@ interface StoredSignal {
   readonly place: LogPlace;
   readonly stored: Stored;
   readonly deadline: Deadline;
-  /** The processor of the run that the record starts if no run has its key. */
-  readonly starts?: string | undefined;
 }
 
 /** @internal */
@@ -76,7 +72,6 @@ export class SignalSender {
   async send(message: SignalMessage): Promise<void> {
     const confirm = (signal: StoredSignal): Promise<unknown> => {
       const { what, app, place, stored, deadline } = signal;
-      if (signal.starts !== undefined) return this.#accepted(signal, undefined);
       if (app !== undefined) return this.#log.applied(app, what, stored, deadline);
       const request = { shard: place.shard, jobsTopicId: place.jobsTopicId, atLeast: stored.offset };
       return this.#schedulers.confirm(what, place, stored, appSettings, request, deadline);
@@ -173,7 +168,6 @@ export class SignalSender {
           place: app,
           stored,
           deadline,
-          starts: given?.processor ?? undefined,
         });
       } catch (error) {
         throw await explained(this.#sources, message, error, deadline);
@@ -208,11 +202,7 @@ export class SignalSender {
         const answer = await this.#schedulers.confirm(what, place, stored, awaitSignal, request, deadline);
         if (app !== undefined && answer.run === stored.offset) this.#sources.folders.add(app, stored);
         const ticket = { shard, jobsTopicId, at: answer.firstAt, stored };
-        const { isDuplicate, processor } = answer;
-        const id = formatRunId(shard, answer.run);
-        if (processor === '') return { id, isDuplicate, ticket };
-        this.#sources.sharedKeys.warn(app!.name, signal.starts!, id, processor);
-        return { id, isDuplicate, ticket, processor };
+        return { id: formatRunId(shard, answer.run), isDuplicate: answer.isDuplicate, ticket };
       } catch (error) {
         const cause = isTaskdError(error, ErrorCode.OUTCOME_UNKNOWN) ? error.cause : undefined;
         if (patientUntil?.aborted !== false || !mayRepeat(cause) || lacksRoute(cause)) throw error;

@@ -12,7 +12,6 @@ import { Replies } from './replies.js';
 import type { RunSources } from './run-lookup.js';
 import { formatOfId } from './run-lookup.js';
 import type { ShardLog } from './shard-log.js';
-import { keyTaken } from './shared-keys.js';
 import {
   type KeyedRun,
   type ReplyOptions,
@@ -39,7 +38,7 @@ export class Signals {
     return signalMessage(this.#sources, target, name, value, options);
   }
 
-  /** Sends the signal from `make`, and resolves with the decoded reply. With `task`, only its flow's reply will do. */
+  /** Sends the signal from `make`, and resolves with the decoded reply. */
   async ask(
     make: () => SignalMessage | Promise<SignalMessage>,
     { timeoutMs = Number.POSITIVE_INFINITY, signal }: ReplyOptions,
@@ -55,7 +54,6 @@ export class Signals {
     const ask = async (): Promise<unknown> => {
       const isRoutine = task !== undefined;
       accepted = await this.sender.deliver(make(), { isRoutine, wantsReply: true, patientUntil: over.signal });
-      if (isRoutine && accepted.processor !== undefined) throw keyTaken(task.name, accepted.id, accepted.processor);
       const reply = (await this.replies.wait(accepted.ticket, Number.POSITIVE_INFINITY, over.signal, true))!;
       const { bytes } = await this.replies.load(reply);
       if (reply.step.isBytes) return Buffer.from(bytes);

@@ -20,7 +20,6 @@ import { RunFinder } from './run-finder.js';
 import type { RunFolders } from './run-folders.js';
 import type { RunSources } from './run-lookup.js';
 import type { ShardLog } from './shard-log.js';
-import { keyTaken, type SharedKeyWarnings } from './shared-keys.js';
 import { Spreader } from './spreader.js';
 import type { Queued, RunQueue } from './submit-many.js';
 import type { Outcome } from './submit-outcomes.js';
@@ -39,12 +38,11 @@ export class Submitter {
   readonly #spreader: Spreader;
   readonly #finder: RunFinder;
   readonly #turns: KeyTurns;
-  readonly #sharedKeys: SharedKeyWarnings;
   readonly #isDating: boolean;
 
   /** With `isDating`, the outcome of a submission that has created its run has `createdMs`. */
   constructor(
-    { clock, schedulers, payloads, folders, sharedKeys }: RunSources,
+    { clock, schedulers, payloads, folders }: RunSources,
     log: ShardLog,
     own: OwnRuns,
     turns: KeyTurns,
@@ -52,7 +50,6 @@ export class Submitter {
   ) {
     this.#isDating = isDating;
     this.#turns = turns;
-    this.#sharedKeys = sharedKeys;
     this.#clock = clock;
     this.#schedulers = schedulers;
     this.#log = log;
@@ -247,16 +244,20 @@ export class Submitter {
   }
 
   /**
-   * Implements `runs.map`: submits the parent run, then its items. If a parent with the same idempotency key exists and
-   * has not ended, all items are submitted again. The scheduler ignores the items that it already has.
+   * Implements `runs.map`: submits the parent run, then its items. If a parent with the same idempotency key may lack
+   * items, all items are submitted again. The scheduler ignores the items that it already has.
    */
   map(appName: string, record: taskd.RunSubmit.$Properties, items: readonly Uint8Array[]): Promise<Submitted> {
     return this.#schedulers.changeApp(appName, { verb: 'submit', create: true }, async (app, deadline) => {
-      const submitted = await this.#submit(app, record, deadline);
-      if (submitted.processor !== undefined) throw keyTaken(record.processor!, submitted.id, submitted.processor);
+      let submitted = await this.#submit(app, record, deadline);
+      if (submitted.isDuplicate) {
+        const resumes = parseRunId(submitted.id).run;
+        const lacking = await this.#lackingMap(app, resumes, record, items.length, deadline);
+        if (lacking === undefined) return submitted;
+        if (lacking.state === taskd.RunState.DEAD)
+          submitted = { ...(await this.#submit(app, { ...record, resumes }, deadline)), isDuplicate: true };
+      }
       const { run: parent } = parseRunId(submitted.id);
-      if (submitted.isDuplicate && !(await this.#lacksItems(app, parent, record, items.length, deadline)))
-        return submitted;
       const store = (given: Uint8Array, part: number): Promise<Stored> =>
         this.#store(app, { arguments: given, parent, part, traceparent: record.traceparent ?? '' }, deadline);
       const size = pageSize(this.#schedulers, itemsInFlightMax);
@@ -269,19 +270,18 @@ export class Submitter {
   }
 
   /**
-   * True if `run`, the parent run of an earlier `runs.map`, still exists and has not ended. In that case, some of its
-   * items might not have been submitted. Rejects with CONFLICT if `run` is not a map of `count` items, or if it
+   * Returns `run`, the parent of an earlier `runs.map`, if it is unfinished, or has died for lack of items. Rejects with CONFLICT if `run` is not a map of `count` items, or if it
    * lacks items and was begun with another list than `record`.
    */
-  async #lacksItems(
+  async #lackingMap(
     { shard, jobsTopicId }: App,
     run: number,
     record: taskd.RunSubmit.$Properties,
     count: number,
     deadline: Deadline,
-  ): Promise<boolean> {
+  ): Promise<taskd.RunView.$Properties | undefined> {
     const answer = await unlessNotFound(this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId }, deadline));
-    if (!answer) return false;
+    if (!answer) return undefined;
     const total = answer.run?.links?.parts?.total;
     const digest = answer.run?.itemsDigest;
     if (total === count && digest?.length && Buffer.compare(digest, record.itemsDigest!) !== 0) {
@@ -289,7 +289,7 @@ export class Submitter {
       const remedy = 'pass the same items in the same order, or cancel that run and use another idempotency key';
       throw new TaskdError(ErrorCode.CONFLICT, `${problem}: ${remedy}`);
     }
-    if (total === count) return !answer.run?.endedMs;
+    if (total === count) return !answer.run!.endedMs || digest?.length ? answer.run! : undefined;
     const what = total == null ? 'is not a map' : `has ${total} items, not ${count}`;
     const message = `run ${formatRunId(shard, run)} has this idempotency key and ${what}: pass the same items as before, or use another idempotency key`;
     throw new TaskdError(ErrorCode.CONFLICT, message);
@@ -306,15 +306,9 @@ export class Submitter {
     deadline: Deadline,
   ): Promise<Submitted> {
     if (isAnswered(record, stored)) return this.#outcome(app, record, stored, stored.run);
-    const { run, isUpdate, state, processor } = await this.#finder.find(app, stored, deadline);
+    const { run, isUpdate, state } = await this.#finder.find(app, stored, deadline);
     const submitted = this.#outcome(app, record, stored, run!, Boolean(isUpdate));
-    if (!state && !processor) return submitted;
-    if (processor) this.#sharedKeys.warn(app.name, record.processor!, submitted.id, processor);
-    return {
-      ...submitted,
-      ...(state && { state: taskd.RunState[state] as FinalState }),
-      ...(processor && { processor }),
-    };
+    return state ? { ...submitted, state: taskd.RunState[state] as FinalState } : submitted;
   }
 
   async #store(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Stored> {
@@ -389,7 +383,7 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   const policy = record.policy && encodeBriefly(taskd.RunPolicy, record.policy);
   const key = record.idempotencyKey ?? '';
   const textBytes = textBytesMax(processor) + textBytesMax(traceparent) + textBytesMax(artifact) + textBytesMax(key);
-  fields.begin(13 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0) + (policy?.pos ?? 0));
+  fields.begin(14 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0) + (policy?.pos ?? 0));
   fields.number(0x08, appId);
   fields.text(0x12, processor);
   if (given) fields.bytes(0x1a, given);
@@ -403,5 +397,6 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   if (policy) fields.bytes(0x5a, policy.buf, policy.pos);
   fields.text(0x62, key);
   if (key !== '' && record.idempotencyMs != null) fields.optional(0x68, record.idempotencyMs);
+  if (record.followsTask) fields.number(0x88, 1);
   return fields.finish();
 }

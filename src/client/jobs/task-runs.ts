@@ -1,7 +1,7 @@
 /** Submits the runs of tasks, through `Runs`. */
 
 import { type AbortOptions, abortable } from '../../base/abortable.js';
-import { invalid } from '../../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { shareErrorClass } from '../../base/package-copies.js';
 import type { Schedulers } from '../../link/schedulers.js';
@@ -22,7 +22,6 @@ import { errorCopies } from '../../model/run.js';
 import { noClasses } from '../../model/values/classes.js';
 import type { Decoding, KnownClasses } from './known-classes.js';
 import type { Runs } from './runs.js';
-import { keyTaken } from './shared-keys.js';
 import { checkManyRuns } from './submit-many.js';
 import { allStored, type Outcome, outcomesOf } from './submit-outcomes.js';
 
@@ -86,10 +85,9 @@ export class TaskRuns {
     checkTask(task, 'client.run', 'to submit by name, use client.runs.submit and client.runs.result');
     checkSubmitOptions(options, 'client.run', abortableNames);
     const signal = options?.signal;
-    const { id, isDuplicate, processor } = await (signal === undefined
+    const { id, isDuplicate } = await (signal === undefined
       ? this.#submit(task, args, options)
       : abortable(signal, () => this.#submit(task, args, options)));
-    if (processor !== undefined) throw keyTaken(task.name, id, processor);
     const run = await this.#runs.result(id, signal && { signal });
     // The scheduler doesn't know the processor of a key that was taken under older replay rules.
     if (
@@ -98,7 +96,8 @@ export class TaskRuns {
       run.processor !== partsOf(task).submission['summary'] &&
       run.processor !== options?.summary
     ) {
-      throw keyTaken(task.name, id, run.processor);
+      const problem = `"${task.name}" was not run, because run ${id} of "${run.processor}" has its idempotency key`;
+      throw new TaskdError(ErrorCode.CONFLICT, `${problem}: put the task's name into the key`);
     }
     if (run.state === 'SUCCEEDED') return run.value;
     throw new RunFailed(run, copiedError(errorCopies.get(run) ?? '', run.error, partsOf(task).classes ?? noClasses));

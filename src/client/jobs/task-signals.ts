@@ -55,8 +55,8 @@ export class TaskSignals {
     checkTask(task, 'client.signal', "to signal by a run's id or key, use client.runs.signal");
     checkOptions(options, 'client.signal', taskSignalNames);
     const message = this.#message(task, args, name, value, options);
-    const { id, isDuplicate, processor } = await this.#signals.sender.deliver(message, { isRoutine: true });
-    return { id: id as TaskRunId<unknown>, isDuplicate, ...(processor && { processor }) };
+    const { id, isDuplicate } = await this.#signals.sender.deliver(message, { isRoutine: true });
+    return { id: id as TaskRunId<unknown>, isDuplicate };
   }
 
   async ask(

@@ -1,20 +1,15 @@
 import { ErrorCode, invalid, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
-import { formatRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { outboxRows } from '../../net/wire/methods.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { type LargePayloads, needsArtifact } from '../artifacts/large-payloads.js';
 import type { ClientNetwork } from '../client-network.js';
 import type { ShardLog } from '../jobs/shard-log.js';
-import type { SharedKeyWarnings } from '../jobs/shared-keys.js';
 import type { Row } from './outbox-table.js';
 
 /** What became of a row: taken, refused, or neither, in which case it must be read again. @internal */
-export interface Outcome extends Pick<taskd.OutboxOutcome, 'isTaken' | 'refusal'> {
-  /** The run of another processor that has the row's idempotency key. */
-  readonly duplicateOf?: { readonly id: string; readonly processor: string };
-}
+export type Outcome = Pick<taskd.OutboxOutcome, 'isTaken' | 'refusal'>;
 
 /** @internal */
 export interface OfferedRow extends Pick<Row, 'key' | 'ageMs'> {
@@ -42,16 +37,8 @@ export class OutboxLink {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
   readonly #payloads: LargePayloads;
-  readonly #sharedKeys: SharedKeyWarnings;
 
-  constructor(
-    network: ClientNetwork,
-    schedulers: Schedulers,
-    log: ShardLog,
-    payloads: LargePayloads,
-    sharedKeys: SharedKeyWarnings,
-  ) {
-    this.#sharedKeys = sharedKeys;
+  constructor(network: ClientNetwork, schedulers: Schedulers, log: ShardLog, payloads: LargePayloads) {
     this.#network = network;
     this.#schedulers = schedulers;
     this.#log = log;
@@ -94,14 +81,10 @@ export class OutboxLink {
     const atLeast = Math.max(0, ...stored.map((each) => each?.offset ?? 0));
     const request = { ...appFields(app), atLeast, readAt, keys: rows.map(({ key }) => key) };
     const { outcomes } = await this.#schedulers.ask(app.shard, outboxRows, request);
-    return (outcomes as taskd.OutboxOutcome[]).map(({ isTaken, refusal, run, processor }, i) => {
-      const { key } = rows[i]!;
-      const own = records.get(key)?.processor;
-      if (!processor || !own) return { isTaken, refusal: isTaken ? '' : (refusals.get(key) ?? refusal) };
-      const id = formatRunId(app.shard, run);
-      this.#sharedKeys.warn(app.name, own, id, processor);
-      return { isTaken, refusal: '', duplicateOf: { id, processor } };
-    });
+    return (outcomes as Outcome[]).map(({ isTaken, refusal }, i) => ({
+      isTaken,
+      refusal: isTaken ? '' : (refusals.get(rows[i]!.key) ?? refusal),
+    }));
   }
 
   /** Resolves once the release is on disk. */
@@ -118,8 +101,8 @@ export class OutboxLink {
     } catch {
       throw invalid("the column submission can't be decoded: delete the row, and add rows only with outbox.submit");
     }
-    if (record.policy?.startWithinMs || record.policy?.finishWithinMs)
-      record.outboxRow = { lateMs: Math.max(0, ageMs - (record.delayMs ?? 0)) };
+    // For the deadlines, which may come from the task.
+    record.outboxRow = { lateMs: Math.max(0, ageMs - (record.delayMs ?? 0)) };
     if (record.delayMs) record.delayMs = Math.max(0, record.delayMs - ageMs);
     return needsArtifact(record) ? this.#payloads.stored(app, record) : record;
   }

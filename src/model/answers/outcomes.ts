@@ -82,8 +82,6 @@ export const sentSignal: Answer = {
     id: { kind: 'text', type: 'TaskRunId<V, D>',
       help: 'The run that has got the signal. If it succeeds without reading the signal, the next run may get it' },
     isDuplicate: { kind: 'boolean', help: 'True if an earlier signal had the same idempotency key. This one has then changed nothing' },
-    processor: { kind: 'text', unset: 'absent',
-      help: 'Set if a run of another processor has the idempotency key: the name of that processor. No run was submitted then, and "id" is the other run' },
   },
 };
 

@@ -86,6 +86,8 @@ export const run: Answer = {
       help: 'Why the run has not started yet, or which steps it waits for. A RUNNING run can wait for the budget of a step' },
     waitReason,
     replayOf: { kind: 'text', unset: 'null', help: 'Id of the dead run that this run replays' },
+    duplicateOf: { kind: 'text', unset: 'absent',
+      help: "Set if the run was CANCELLED without executing, because this other run had its task's idempotency key" },
     key: { kind: 'text', ...link,
       help: 'The setting "key", which groups related runs for fairness, limits and order. It is not the idempotency key' },
     ordered: { kind: 'flag', unset: 'absent', help: "Set if the run keeps its place in its key's order" },

@@ -1,16 +1,15 @@
-/** Calls the functions with which a task computes the key, the labels and the budgets of a run that lacks them. */
+/** Calls the functions with which a task computes the keys, the labels and the budgets of a run that lacks them. */
 
 import type { Logger } from '../../base/logger.js';
 import { type DeclaredTask, formatOf, partsOf } from '../../model/declared-task.js';
 import { computables, failureWarning } from '../../model/lack-marks.js';
 import { argumentBytes, type PayloadCodec } from '../../model/payload.js';
-import { type RunPolicy, runPolicyOf } from '../../model/policy.js';
 import { arrivalOf, withParsed } from '../../model/schema-check.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { Clock } from '../../runtime/clock.js';
 import { failureReport } from '../attempts/report.js';
 import { NonRetryable } from '../attempts/run-error.js';
-import type { Prepare, Prepared } from '../preparer.js';
+import { type Prepare, type Prepared, preparedValue } from '../preparer.js';
 
 /** The time limit for an asynchronous schema. */
 const schemaMsMax = 30_000;
@@ -54,7 +53,7 @@ function computedBy(task: DeclaredTask, args: unknown, settings: readonly string
       const value: unknown = compute(args);
       // The check below refuses the promise. Its rejection must not end the process.
       if (value instanceof Promise) value.catch(() => {});
-      Object.assign(prepared, { [setting]: runPolicyOf({ [setting]: value } as RunPolicy, 'run')?.[setting] });
+      Object.assign(prepared, preparedValue(setting, value));
     } catch (cause) {
       const error = textOf(cause);
       (prepared.failures ??= []).push({ setting, error });

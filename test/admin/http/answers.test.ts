@@ -95,6 +95,7 @@ const cases: Record<string, Case> = {
         shard: 3,
         run: 4,
         replayOf: 5,
+        duplicateOf: 2,
         state: DEAD,
         workerId: 'w',
         arguments: Buffer.from('[1]'),
@@ -111,7 +112,7 @@ const cases: Record<string, Case> = {
     },
     json: {
       ...run,
-      ...{ id: '3:4', replayOf: '3:5', state: 'DEAD', worker: 'w', arguments: [1], result: 2 },
+      ...{ id: '3:4', replayOf: '3:5', duplicateOf: '3:2', state: 'DEAD', worker: 'w', arguments: [1], result: 2 },
       ...{ due: iso(1), created: iso(2), started: iso(3), ended: iso(4), progress: 0.5 },
       ...{ status: 3, unreadSignals: 5, restarts: 6, hasUndo: true, isUndoIncomplete: true, refusedSignals: 7 },
       awaitedSignals: [{ name: 'paid', about: 'x', due: iso(8) }],

@@ -270,8 +270,6 @@ t.test('policies are answered as described', async (t) => {
   const { id } = (await call('submitMap', { app }, map)).body;
   const again = await call('submitRun', { app }, { processor: 'p', idempotencyKey: 'a/b' });
   t.strictSame(again.body, { id, isDuplicate: true });
-  const ofOther = await call('submitRun', { app }, { processor: 'q', idempotencyKey: 'a/b' });
-  t.strictSame(ofOther.body, { id, isDuplicate: true, processor: 'p' });
   const { id: worker } = (await call('openWorker', { app }, { processors: ['p'], tags: ['t'], zone: 'z' })).body;
   const [part] = (await call('takeRuns', { worker }, {})).body.runs;
   await call('reportRun', { worker }, { leaseToken: part.leaseToken, error: 'no', final: true });
@@ -602,7 +600,7 @@ t.test("an outbox's rows are answered as described", async (t) => {
   const { position } = (await call('getOutboxPosition', { app })).body;
   const rows = ['add', 'other', ''].map((processor, i) => ({ key: `${i}`, run: { processor, idempotencyKey: 'k' } }));
   const { outcomes } = (await call('submitOutboxRows', { app }, { position, rows })).body;
-  t.match(outcomes, [{ isTaken: true }, { duplicateOf: { processor: 'add' } }, { refusal: /processor/ }]);
+  t.match(outcomes, [{ isTaken: true }, { refusal: /a run of "add"/ }, { refusal: /processor/ }]);
   await call('releaseOutboxRows', { app }, { keys: ['0', '1'] });
 });
 

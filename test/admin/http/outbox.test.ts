@@ -75,9 +75,9 @@ t.test("a row's arguments stay as they are, and its age uses up its delay", asyn
   t.match((await ask('GET', `/runs/${id}`)).text, /9007199254740993/);
 });
 
-t.test('the outcome names the run of another processor that has the idempotency key', async (t) => {
-  const { id } = await post('/apps/shared/runs', { processor: 'q', idempotencyKey: 'k' });
-  t.strictSame(await relayOf('shared').submit([row('a', { idempotencyKey: 'k' })]), [
-    { ...taken, duplicateOf: { id, processor: 'q' } },
+t.test('a row is refused if a run of another processor has its idempotency key', async (t) => {
+  await post('/apps/shared/runs', { processor: 'q', idempotencyKey: 'k' });
+  t.match(await relayOf('shared').submit([row('a', { idempotencyKey: 'k' })]), [
+    { isTaken: false, refusal: /a run of "q" has its idempotency key/ },
   ]);
 });

@@ -1,9 +1,8 @@
 /** A run of another task has the idempotency key of a call. */
 import { ErrorCode } from '../../../src/client/client.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { type SignalMessage, task } from '../../../src/worker/worker.js';
-import { onStage, type Stage } from '../../roles/scheduler/policy-world.js';
-import { MemoryLogger } from '../../support/rpc-pair.js';
+import { task } from '../../../src/worker/worker.js';
+import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
 const app = 'a';
@@ -12,41 +11,29 @@ const ship = task({ app, name: 'ship', run: () => 'shipped' });
 const keyed = { idempotencyKey: 'order-7' };
 const taken = (name: string) => ({
   code: ErrorCode.CONFLICT,
-  message: new RegExp(`"${name}" was not run, because run \\S+ of "charge"`),
+  message: new RegExp(`"${name}" was not run, because a run of "charge"`),
 });
 
-function listening({ newClient }: Stage) {
-  const warnings: string[] = [];
-  const logger = Object.assign(new MemoryLogger(), { warn: (_: object, text: string) => warnings.push(text) });
-  return { client: newClient({ logger }), warned: () => warnings.filter((text) => text.includes('was not run')) };
-}
-
-t.test('the answer names the other processor, the client warns once, and client.run does not wait', (t) =>
-  onStage(async (stage) => {
-    const { client, warned } = listening(stage);
+t.test('each kind of submit is refused', (t) =>
+  onStage(async ({ client }) => {
     const { id } = await client.submit(charge, undefined, keyed);
     t.strictSame(await client.submit(charge, undefined, keyed), { id, isDuplicate: true });
-    t.same(warned(), []);
-    const other = { id, isDuplicate: true, processor: 'charge' };
-    t.strictSame(await client.submit(ship, undefined, keyed), other);
-    t.strictSame(await client.runs.submit(app, { processor: 'ship', ...keyed }), other);
-    t.match(await client.submitMany(ship, [undefined, undefined], keyed), [{ value: other }, { value: other }]);
+    await t.rejects(client.submit(ship, undefined, keyed), taken('ship'));
     await t.rejects(client.run(ship, undefined, keyed), taken('ship'));
-    t.match(warned(), [taken('ship').message]);
-    t.equal(warned().length, 1);
+    const many = ['charge', 'ship', 'charge'].map((processor) => ({ processor, ...keyed }));
+    const { outcomes } = await client.runs.submitMany(app, many).catch((error) => error);
+    t.match(outcomes, [{ value: { id } }, { reason: taken('ship') }, { value: { id } }]);
   }),
 );
 
-t.test("an outbox's relay warns too", (t) =>
-  onStage(async (stage) => {
-    const { client, warned } = listening(stage);
+t.test('a row of an outbox is refused, so it stays in its table', (t) =>
+  onStage(async ({ client }) => {
     const rows = ['charge', 'ship'].map((processor) => {
       const submission = taskd.RunSubmit.encode({ processor, ...keyed }).finish();
       return { id: processor, key: processor, submission, ageMs: 0 };
     });
     const outcomes = await client.outboxLink.submit(await client.outboxLink.position(app), rows);
-    t.has(outcomes, [{ isTaken: true }, { isTaken: true }]);
-    t.match(warned(), [taken('ship').message]);
+    t.match(outcomes, [{ isTaken: true }, { isTaken: false, refusal: taken('ship').message }]);
   }),
 );
 
@@ -71,26 +58,23 @@ t.test('a key knows its processor after its run has expired, and after a restart
     await client.run(charge, undefined, keyed);
     while ((await client.runs.withKey(app, 'order-7')) !== undefined) await stage.elapse(60_000);
     await stage.outage(1_000);
-    t.has(await client.submit(ship, undefined, keyed), { processor: 'charge', state: 'SUCCEEDED' });
+    await t.rejects(client.submit(ship, undefined, keyed), taken('ship'));
   }),
 );
 
-t.test('a signal that would start a run warns too, and client.ask returns no reply of the other flow', (t) =>
+t.test("a signal that would start a run doesn't reach the other flow", (t) =>
   onStage(async (stage) => {
-    const { client, warned } = listening(stage);
+    const { client } = stage;
     const flow = task({ app, name: 'flow', idempotencyKey: 'k' });
     await stage.worker({
-      async charge(_, { waitFor }) {
-        for (;;) await ((await waitFor('ping')) as SignalMessage).reply('charged');
-      },
+      charge: async (_, { waitFor }) => [await waitFor('a'), await waitFor('b')].map((it) => it!.value),
     });
     const run = { app, idempotencyKey: 'flow:k' };
-    await client.runs.signal(run, 'ping', 0, { submit: { processor: 'charge' } });
-    await client.runs.signal(run, 'ping', 0, { submit: { processor: 'charge' } });
-    t.same(warned(), []);
-    await client.runs.signal(run, 'ping', 0, { submit: { processor: 'ship' } });
-    t.has(await client.signal(flow, undefined, 'ping'), { processor: 'charge' });
-    t.match(warned(), [taken('ship').message, taken('flow').message]);
-    await t.rejects(client.ask(flow, undefined, 'ping'), taken('flow'));
+    await client.runs.signal(run, 'a', 1, { submit: { processor: 'charge' } });
+    await t.rejects(client.runs.signal(run, 'b', 2, { submit: { processor: 'ship' } }), taken('ship'));
+    await t.rejects(client.signal(flow, undefined, 'b', 3), taken('flow'));
+    await t.rejects(client.ask(flow, undefined, 'b', 4), taken('flow'));
+    await client.runs.signal(run, 'b', 5);
+    t.same((await client.runs.result((await client.runs.withKey(app, 'flow:k'))!.id)).value, [1, 5]);
   }),
 );

@@ -109,7 +109,7 @@ t.test('a signal that no run takes is refused, also if only the history has its 
       for (const { runs } of [client, newClient()]) {
         for (const run of [id, key])
           await t.rejects(runs.signal(run, 'go'), { code: CONFLICT, message: `run ${id} is already SUCCEEDED` });
-        await t.rejects(runs.signal(key, 'go', 1, { submit: work }), { code: CONFLICT, message: /ended as SUCCEEDED/ });
+        await t.rejects(runs.signal(key, 'go', 1, { submit: { processor: 'noop' } }), { code: CONFLICT, message: /ended as SUCCEEDED/ });
         await t.rejects(runs.signal(`${id}0000`, 'go'), { code: NOT_FOUND, message: /there is no run/ });
         await t.rejects(runs.signal('99:1', 'go'), { code: NOT_FOUND, message: /no shard 99/ });
         await t.rejects(runs.signal({ ...key, idempotencyKey: 'k' }, 'go'), { code: NOT_FOUND, message: /app "a"/ });

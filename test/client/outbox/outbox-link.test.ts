@@ -17,7 +17,7 @@ async function submit(records: taskd.RunSubmit.$Properties[], answers: Outcome[]
     if (error) throw error;
     return { offset: 100 + stored.push(taskd.RunSubmit.decode(value) as taskd.RunSubmit) };
   };
-  const link = new OutboxLink({} as never, schedulers as never, { append } as never, {} as never, {} as never);
+  const link = new OutboxLink({} as never, schedulers as never, { append } as never, {} as never);
   const position = { app: { name: 'shop', appId: 7, shard: 0 }, readAt: 50 } as Position;
   const rows = records.map((record, i) => ({
     id: `${i}`,

@@ -98,8 +98,8 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
   };
   t.strictSame(
     notRead('RunSubmit', read('RunSubmit', readSubmit, submit), { ...submit, argumentsArtifact: submit.artifact }),
-    ['itemsDigest'],
-    'replay ignores the digest',
+    ['itemsDigest', 'resumes'],
+    'replay ignores the digest, and decodes the other only for a dead map',
   );
   t.strictSame(notRead('RunLeased', read('RunLeased', readLeased, leased), leased), []);
   t.strictSame(
@@ -147,8 +147,8 @@ t.test('submitter.ts writes RunSubmit', async (t) => {
   const { appId, debounce, parent, itemsDigest, ...plain } = sample('RunSubmit');
   t.strictSame(
     notWritten('RunSubmit', encodeSubmit(plain, { appId }), { ...plain, appId }),
-    ['part', 'outboxRow'],
-    'these come only with a parent, or from an outbox',
+    ['part', 'outboxRow', 'resumes'],
+    'these come only with a parent or a digest, or from an outbox',
   );
   for (const more of [{ debounce }, { parent }, { itemsDigest }]) {
     const record = { ...plain, ...more };
@@ -220,7 +220,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'outputOutline', 'policy', 'idempotencyKey',
     'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'trailers',
-    'errorCopy', 'mayUndo', 'refusedSignals', 'awaitedSignals',
+    'errorCopy', 'mayUndo', 'refusedSignals', 'awaitedSignals', 'duplicateOf',
   ]);
 });
 

@@ -200,6 +200,8 @@ class Run:
     """`waits_for` as data."""
     replay_of: str | None = field(default=None, repr=False)
     """Id of the dead run that this run replays."""
+    duplicate_of: str | None = field(default=None, repr=False)
+    """Set if the run was CANCELLED without executing, because this other run had its task's idempotency key."""
     key: str | None = field(default=None, repr=False)
     """The setting `key`, which groups related runs for fairness, limits and order. It is not the idempotency key."""
     ordered: bool = field(default=False, repr=False)
@@ -280,6 +282,7 @@ def run_of(raw: dict[str, Any]) -> Run:
         worker=raw.get("worker"),
         wait_reason=raw.get("waitReason"),
         replay_of=raw.get("replayOf"),
+        duplicate_of=raw.get("duplicateOf"),
         key=raw.get("key"),
         ordered=raw.get("ordered", False),
         uses=raw.get("uses", {}),
@@ -866,17 +869,12 @@ class SentSignal:
     """The run that has got the signal. If it succeeds without reading the signal, the next run may get it."""
     is_duplicate: bool
     """True if an earlier signal had the same idempotency key. This one has then changed nothing."""
-    processor: str | None = None
-    """Set if a run of another processor has the idempotency key: the name of that processor. No run was submitted
-    then, and `id` is the other run.
-    """
 
 
 def sent_signal_of(raw: dict[str, Any]) -> SentSignal:
     return SentSignal(
         id=raw["id"],
         is_duplicate=raw["isDuplicate"],
-        processor=raw.get("processor"),
     )
 
 

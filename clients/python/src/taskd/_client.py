@@ -30,7 +30,7 @@ from ._answers import (
 )
 from ._budgets import AsyncBudgets, Budgets
 from ._early_ids import resolve, run_path
-from ._errors import InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdError
+from ._errors import Conflict, InvalidRequest, NotFound, ResultTimeout, RunFailed, TaskdError
 from ._http import AsyncHttp, Http, Request, Server, path_of
 from ._job_sync import stored_job, sync_request, sync_result
 from ._journal import calling_run
@@ -56,7 +56,7 @@ from ._payloads import Payload
 from ._result_waits import result_wait
 from ._run_ends import RunEnds
 from ._signal_calls import ReplyWait, outgoing
-from ._submissions import ManySubmissions, Submission, body_of, check_processor, submitted_id
+from ._submissions import ManySubmissions, Submission, body_of, submitted_id
 from ._submittable import Submittable
 from ._task_info import get_task, list_tasks
 from ._watch import WatchStart, watch
@@ -125,7 +125,7 @@ class Client:
         If the run with the `idempotency_key` has expired, the id is an `EndedRunId`, which has its `state`.
         """
         app, run = _submission(app, processor, arguments, idempotency_key, options)
-        return submitted_id(app, run["processor"], self._send(_submit(app, run)))
+        return submitted_id(app, self._send(_submit(app, run)))
 
     @overload
     def run(
@@ -154,8 +154,6 @@ class Client:
         **options: Unpack[RunOptions],
     ) -> Any:
         """Submits a task, waits for the run's end, and returns its result. Raises `RunFailed`, which has the run.
-
-        Raises `Conflict` if the submit is a duplicate of another task's run.
 
         `timeout` limits each attempt, as in `submit`. To limit the wait, call `submit` and `result`.
         """
@@ -552,10 +550,10 @@ class AsyncClient:
         app, run = _submission(app, processor, arguments, idempotency_key, options)
         request = _submit(app, run)
         if not (run.get("ordered") or run.get("overlap")):
-            return submitted_id(app, run["processor"], await self._send(request))
+            return submitted_id(app, await self._send(request))
         # Requests on separate connections can overtake each other, so those of one key take turns.
         async with self._turns.setdefault((asyncio.get_running_loop(), app, str(run.get("key"))), asyncio.Lock()):
-            return submitted_id(app, run["processor"], await self._send(request))
+            return submitted_id(app, await self._send(request))
 
     @overload
     async def run(
@@ -861,10 +859,7 @@ class _ResultWait(ExitStack):
         """Raises `Conflict` if `processor` is given, and the run has another."""
         super().__init__()
         self._processor = processor
-        if processor is not None:
-            check_processor(run_id, processor)
         self.run_id, self._is_told = run_id, False
-        self._path = path_of("runs", run_id)
         self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         self._own_id, self._is_timed = (calling_run() or {}).get("id"), timeout is not None
         # In a processor the first answer comes early, because it shows whether the wait can end at all.
@@ -876,7 +871,8 @@ class _ResultWait(ExitStack):
         return self.request_for(wait_ms)
 
     def request_for(self, wait_ms: int) -> Request:
-        return Request("GET", f"{self._path}?waitMs={wait_ms}", repeatable=True, end=self._end, held=wait_ms / 1000)
+        path = f"{path_of('runs', self.run_id)}?waitMs={wait_ms}"
+        return Request("GET", path, repeatable=True, end=self._end, held=wait_ms / 1000)
 
     def goes_on(self) -> None:
         """Only a wait that outlasts its first poll is told to the worker."""
@@ -885,8 +881,14 @@ class _ResultWait(ExitStack):
             self.enter_context(result_wait(self.run_id, is_timed=self._is_timed))
 
     def is_over(self, run: Run) -> bool:
-        if self._processor is not None and "parts" not in run.raw:  # A parent may show its summary's processor.
-            check_processor(run.id, self._processor, run.processor)
+        # A parent may show its summary's processor.
+        if self._processor not in (None, run.processor) and "parts" not in run.raw:
+            error = Conflict(f"run {run.id} belongs to {run.processor!r}, so it has no result of {self._processor!r}")
+            error.code = "CONFLICT"
+            raise error
+        if run.duplicate_of:
+            self.run_id = run.duplicate_of
+            return False
         if not run.has_ended:
             reason = run.raw.get("waitReason", {})
             if reason.get("code") == "runDeadlock":

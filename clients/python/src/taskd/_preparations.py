@@ -1,4 +1,4 @@
-"""Computes the key, the labels and the budgets of runs that began by name. That starts nothing, and takes no slot.
+"""Computes the keys, the labels and the budgets of runs that began by name. That starts nothing, and takes no slot.
 
 The functions are called in a thread of the worker's own process, also if the task executes in children.
 """
@@ -64,7 +64,8 @@ def _answer(task: Task[..., Any], request: Json) -> Json:
     answer: Json = {"failures": {}}
     for name in request["settings"]:
         try:
-            value = to_json(fields_of({name: task._signature.compute(task._of_run[name], *bound)}))
+            option = "idempotency_key" if name == "idempotencyKey" else name
+            value = to_json(fields_of(task._computed({option: task._of_run[option]}, bound)))
             if len(json_text(answer | value).encode(errors="backslashreplace")) > _ANSWER_BYTES_MAX:
                 raise InvalidRequest("its value is too large: shorten it")
             answer |= value
@@ -72,7 +73,7 @@ def _answer(task: Task[..., Any], request: Json) -> Json:
             answer["failures"][name] = _text_of(error)
             logger.warning(
                 "the function for the %s of task %r has failed for a run that began by name. Unless another worker "
-                "computes that setting, the run executes without it: make the function work for such arguments",
+                "computes that setting, the run becomes a dead letter: make the function work for such arguments",
                 name,
                 task.name,
                 exc_info=error,

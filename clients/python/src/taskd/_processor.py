@@ -129,7 +129,7 @@ class Processor(Submittable[R], Generic[P, R]):
     def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
         """Like `Client.result`, but converts the result to the function's return type.
 
-        Raises `Conflict` for the run of another processor, which a submit returns if that run has its key.
+        Raises `Conflict` for the run of another processor.
         """
         return self._result(self._destination.client._result_of(self.name, run_id, timeout))
 

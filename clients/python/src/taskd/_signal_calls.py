@@ -16,7 +16,7 @@ from ._model import Duration, Json, RunKey, seconds
 from ._packing import pack
 from ._payloads import Payload
 from ._signal_types import check_signal_name
-from ._submissions import Submission, body_of, check_processor, warn_of_other
+from ._submissions import Submission, body_of
 from ._submittable import Submittable
 from ._values import converted
 
@@ -44,8 +44,6 @@ class Outgoing:
         return Request("POST", f"{self.path}/{operation}", self.body, repeatable=is_keyed, **options)
 
     def sent(self, answer: Json) -> SentSignal | None:
-        if (other := (answer or {}).get("processor")) is not None:
-            warn_of_other(self.app, self.body["submit"]["processor"], other)
         return sent_signal_of(answer) if self.is_for_task else None
 
 
@@ -115,8 +113,6 @@ class ReplyWait:
         return Request("GET", path_of("replies", self._accepted["ticket"]) + query, repeatable=True, **options)
 
     def is_over(self, answer: Json) -> bool:
-        if self._accepted is None and self._signal.sent(answer):
-            check_processor(answer["id"], self._signal.body["submit"]["processor"], answer.get("processor"))
         self._accepted = self._accepted or answer
         if not answer["isReplied"] and time.monotonic() >= self._end:
             cause = f"run {self._accepted['id']} has got the signal, but no reply has come in time"

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, cast
 
 from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnknown, TaskdError, Unavailable
 from ._http import Request, path_of
-from ._lease import logger
 from ._model import Json, RunOptions, encode, run_fields_of
 from ._own_duplicate import warn_of_own_duplicate
 from ._submittable import Submittable
@@ -16,7 +14,6 @@ from ._submittable import Submittable
 _RUNS_MAX = 2_000
 _BYTES_MAX = 1_000_000
 """A larger run is sent alone."""
-_OWN_KEYS = "give each task keys of its own, such as NAME:KEY"
 
 _ERRORS: dict[str, type[TaskdError]] = {
     **dict.fromkeys(("INVALID", "MALFORMED", "TOO_LARGE"), InvalidRequest),
@@ -39,46 +36,20 @@ class Submission(_Optional):
     processor: str
 
 
-class _DuplicateId(str):
-    other_processor: str | None = None
-    """The processor of the run, if it is not the one that was submitted."""
-
-
-class EndedRunId(_DuplicateId):
+class EndedRunId(str):
     """The id that a repeated submission returns if its run has expired, or is only in the history."""
 
     state: str
     """How the run has ended, as in `Run.state`."""
 
 
-def submitted_id(app: str, processor: str, answer: Json) -> str:
+def submitted_id(app: str, answer: Json) -> str:
     warn_of_own_duplicate(app, answer["id"])
-    other = answer.get("processor") or processor
-    if "state" not in answer and other == processor:
+    if "state" not in answer:
         return str(answer["id"])
-    run_id = (EndedRunId if "state" in answer else _DuplicateId)(answer["id"])
-    if isinstance(run_id, EndedRunId):
-        run_id.state = answer["state"]
-    if other != processor:
-        run_id.other_processor = other
-        warn_of_other(app, processor, other)
+    run_id = EndedRunId(answer["id"])
+    run_id.state = answer["state"]
     return run_id
-
-
-@functools.lru_cache(1_000)
-def warn_of_other(app: str, processor: str, other: str) -> None:
-    text = "a submit of %r in the app %r has created no run, because a run of %r has its key: %s"
-    logger.warning(text, processor, app, other, _OWN_KEYS)
-
-
-def check_processor(run_id: str, expected: str, found: str | None = None) -> None:
-    """Keeps a task from returning the result of another. Without `found`, it goes by what the submit has learned."""
-    other = found or getattr(run_id, "other_processor", None)
-    if other not in (None, expected):
-        cause = f"run {run_id} belongs to {other!r}, so it has no result of {expected!r}"
-        error = Conflict(f"{cause}: if the submit was its duplicate, {_OWN_KEYS}")
-        error.code = "CONFLICT"
-        raise error
 
 
 class SubmitManyFailed(TaskdError):
@@ -111,7 +82,6 @@ class ManySubmissions:
         self._outcomes: list[str | TaskdError] = []
         self._batches: list[dict[int, bytes]] = []
         self._keyless: set[int] = set()
-        self._processors: dict[int, str] = {}
         unsent = Unavailable("the run was not sent, because the request for earlier runs has failed")
         size = 0
         for index, run in enumerate(runs):
@@ -127,7 +97,7 @@ class ManySubmissions:
             if not self._batches or len(self._batches[-1]) == _RUNS_MAX or size > _BYTES_MAX:
                 self._batches.append({})
                 size = len(data)
-            self._batches[-1][index], self._processors[index] = data, run.get("processor")
+            self._batches[-1][index] = data
             if not run.get("idempotency_key"):
                 self._keyless.add(index)
 
@@ -143,7 +113,7 @@ class ManySubmissions:
                 error = self._outcomes[index] = _ERRORS.get(refusal["code"], Unavailable)(refusal["message"])
                 error.code = refusal["code"]
             else:
-                self._outcomes[index] = submitted_id(self._app, self._processors[index], outcome)
+                self._outcomes[index] = submitted_id(self._app, outcome)
 
     def failed(self, error: TaskdError) -> None:
         for index in self._batches.pop(0):

@@ -56,9 +56,8 @@ class TaskSettings(FixedOptions, ScheduleOptions, total=False):
     """The type of each signal's value, by name. Senders and the worker refuse other names and wrong values."""
 
 
-PREPARED = ("key", "labels", "uses")
+COMPUTABLE = ("key", "labels", "uses", "idempotency_key")
 """A worker computes these for a run that began by name."""
-_COMPUTABLE = (*PREPARED, "idempotency_key")
 _OF_RUNS = RunOptions.__optional_keys__ | {"idempotency_key"}
 _REMEDIES = {
     "retry": "give attempts_max and delays",
@@ -223,8 +222,8 @@ class Task(Processor[P, R]):
                 fields_of({name: value})
             except (InvalidRequest, TypeError) as error:
                 raise InvalidRequest(f"task {self.name!r}: {name} is invalid: {error}") from None
-        elif name not in _COMPUTABLE or inspect.iscoroutinefunction(value):
-            remedy = f"only {', '.join(_COMPUTABLE)} can be computed, and not with async"
+        elif name not in COMPUTABLE or inspect.iscoroutinefunction(value):
+            remedy = f"only {', '.join(COMPUTABLE)} can be computed, and not with async"
             raise TypeError(f"task {self.name!r}: {name} is a function: {remedy}")
         elif (names := self._signature.parameter_names) is not None:
             wanted = signature_of(value)

@@ -32,7 +32,7 @@ from ._preparations import answer_preparations
 from ._processor import BatchDecorator, Decorator, Destination, P, Processor, R, checked_catch_up
 from ._retry import Retry, checked_retry
 from ._session import Session
-from ._task import PREPARED, BatchTaskDecorator, Task, TaskDecorator, TaskSettings
+from ._task import COMPUTABLE, BatchTaskDecorator, Task, TaskDecorator, TaskSettings
 from ._threads import start_daemon
 
 if TYPE_CHECKING:
@@ -452,7 +452,8 @@ class Worker:
         session = self._session = Session(self._http, self._app, {**profile, "slots": self._slots}, self._execute)
         self._relay = Relay(self._outbox, self._http.server) if self._outbox else None
         tasks = [asyncio.create_task(self._keep(session)), asyncio.create_task(self._drain(session))]
-        if computing := {it.name: it for it in self.tasks if any(callable(it._of_run.get(each)) for each in PREPARED)}:
+        computing = {it.name: it for it in self.tasks if any(callable(it._of_run.get(each)) for each in COMPUTABLE)}
+        if computing:
             tasks.append(asyncio.create_task(answer_preparations(self._http, session, computing)))
         if self._finder is not None:
             tasks.append(asyncio.create_task(self._add_late(session, self._finder)))

@@ -346,13 +346,13 @@ def test_large_rows_are_split_into_batches(
 
 
 @only_sqlite
-def test_a_key_of_another_processor_is_reported(
+def test_a_key_of_another_processor_is_refused(
     outbox: Outbox, client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     client.submit(app, "other", 1, idempotency_key="order-7")
     add(outbox, app, 2, idempotency_key="order-7")
     relay_all(outbox, client)
-    assert submitted(client, app) == [1] and "a run of 'other' has its key" in caplog.text
+    assert submitted(client, app) == [1] and 'a run of "other" has its idempotency key' in caplog.text
 
 
 @only_sqlite

@@ -31,9 +31,6 @@ const row = <R extends z.ZodType>(run: R) => ({
 const outcome = namedObject('OutboxOutcome', {
   isTaken: z.boolean().describe('The row is submitted, now or earlier. If not, and without a refusal, read it again'),
   refusal: z.string().optional().describe('Why the row was refused. It may be sent again once the cause is removed'),
-  duplicateOf: namedObject('OutboxDuplicate', { id: z.string(), processor: z.string() })
-    .optional()
-    .describe("A run of another processor has the row's idempotency key, so the row has no run of its own"),
 });
 
 /** An offset means something only in the log of this app, in this data folder. */

@@ -20,7 +20,6 @@ import {
   errorDetail,
   forcedErasure,
   newRun,
-  otherProcessor,
   run,
   singleSubmission,
   startShape,
@@ -64,7 +63,6 @@ const outcome = namedObject('SubmitOutcome', {
     .optional()
     .describe('Set if an earlier run has the idempotency key, or made "overlap" skip this one'),
   state: duplicateState,
-  processor: otherProcessor,
   error: errorDetail.optional().describe('Why the run was refused'),
 });
 

@@ -1,11 +1,10 @@
-/** Lets an HTTP worker compute the key, the labels and the budgets of runs that lack them. See proto/preparations.proto. */
+/** Lets an HTTP worker compute the keys, the labels and the budgets of runs that lack them. See proto/preparations.proto. */
 
 import { z } from 'zod';
 import { withoutUrlSecrets } from '../../../base/credentials.js';
 import { type Computable, computables, failureWarning } from '../../../model/lack-marks.js';
-import { type RunPolicy, runPolicyOf } from '../../../model/policy.js';
 import { payloadFields } from '../../../text/payload-fields.js';
-import type { Prepared } from '../../../worker/preparer.js';
+import { type Prepared, preparedValue } from '../../../worker/preparer.js';
 import { preparationsMax } from '../http-preparations.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
 import { answered, payload } from '../payload-shapes.js';
@@ -17,16 +16,19 @@ import { present } from '../work-body.js';
 
 const id = z.int().min(0);
 
-const values = { key: z.string().nullish(), labels: labels.nullish(), uses: costs.nullish() };
+const values = {
+  key: z.string().nullish(),
+  labels: labels.nullish(),
+  uses: costs.nullish(),
+  idempotencyKey: z.string().nullish().describe('As it is stored: NAME:KEY'),
+};
 const error = z.string().min(1).optional();
 const outcome = {
   id,
   refusal: error.describe("The arguments don't fit. The run is dead once each worker has refused it"),
-  failures: namedObject('PreparationFailures', { key: error, labels: error, uses: error })
+  failures: namedObject('PreparationFailures', { key: error, labels: error, uses: error, idempotencyKey: error })
     .optional()
-    .describe(
-      'The error of each function that has failed. If that happens on each worker, the run goes without the setting',
-    ),
+    .describe('The error of each function that has failed. If that happens on each worker, the run is dead'),
 };
 const answer = namedObject('PreparationAnswer', { ...outcome, ...values });
 /** An invalid value must not fail the whole request. */
@@ -35,6 +37,7 @@ const uncheckedAnswer = z.strictObject({
   key: z.unknown().optional(),
   labels: z.unknown().optional(),
   uses: z.unknown().optional(),
+  idempotencyKey: z.unknown().optional(),
 });
 
 const request = <A extends z.ZodType>(item: A) => ({
@@ -53,7 +56,7 @@ function preparedBy(
     let error = body.failures?.[setting];
     try {
       const given = present(checked(z.object(values), { [setting]: body[setting] }, 'the answer'));
-      Object.assign(prepared, { [setting]: runPolicyOf(given as RunPolicy, 'run')?.[setting] });
+      Object.assign(prepared, preparedValue(setting, given[setting]));
     } catch (invalid) {
       error = refusedItem(invalid).error.message;
       warn(setting, error);

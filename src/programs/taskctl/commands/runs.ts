@@ -329,16 +329,12 @@ const explainWaitMs = 2_000;
  */
 export async function showSubmitted(
   { client, output, nowMs }: CommandContext,
-  { id, isDuplicate, state, processor }: Submitted,
+  { id, isDuplicate, state }: Submitted,
   wait: number | true | undefined,
   duplicateCause: string = hasKey,
 ): Promise<ExitCode | undefined> {
-  const duplicate = isDuplicate ? { isDuplicate, ...(state && { state }), ...(processor && { processor }) } : {};
-  const earlier = `the earlier run ${id}${processor === undefined ? '' : ` of another processor, "${processor}",`}`;
-  if (processor !== undefined && wait !== undefined) {
-    throw new TaskdError(ErrorCode.CONFLICT, `${earlier} ${hasKey}, so no new run was created: use another key`);
-  }
-  if (isDuplicate) output.understood(`${earlier} ${duplicateCause}, so no new run was created`);
+  const duplicate = isDuplicate ? { isDuplicate, ...(state && { state }) } : {};
+  if (isDuplicate) output.understood(`the earlier run ${id} ${duplicateCause}, so no new run was created`);
   if (state !== undefined) output.understood(`that run has ended as ${state}`);
   if (wait === undefined) {
     output.done(id, { id, ...duplicate });

@@ -57,7 +57,7 @@ Examples:
             if (output.isJson) output.jsonLine({ line, ...outcome });
             else if ('id' in outcome)
               output.text(
-                `${line}: ${outcome.id}${outcome.isDuplicate ? ` (duplicate${outcome.processor ? ` of a run of "${outcome.processor}"` : ''}${outcome.state ? `, ${outcome.state}` : ''})` : ''}`,
+                `${line}: ${outcome.id}${outcome.isDuplicate ? ` (duplicate${outcome.state ? `, ${outcome.state}` : ''})` : ''}`,
               );
             else output.text(`${line}: error: ${outcome.error.message}`);
           }

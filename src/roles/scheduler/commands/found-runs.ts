@@ -71,7 +71,7 @@ function runsOf(driver: ShardDriver, baseOffset: number, endOffset: number): num
   const runs: number[] = [];
   for (let offset = baseOffset; offset < endOffset; offset++) {
     const found = runOfRecord(driver, undefined, offset);
-    runs.push(found === undefined || found.isUpdate || found.state || found.processor ? 0 : found.run!);
+    runs.push(found === undefined || found.isUpdate || found.state ? 0 : found.run!);
   }
   return runs;
 }

@@ -45,6 +45,7 @@ export interface SubmitFields {
   idempotencyMs: number;
   /** A Debounce, encoded. */
   readonly debounce: Range;
+  followsTask: boolean;
   /** An OutboxRow, encoded. */
   readonly outboxRow: Range;
   /** -1: absent. */
@@ -105,6 +106,7 @@ export const newSubmitFields = (): SubmitFields => ({
   idempotencyKey: range(),
   idempotencyMs: 0,
   debounce: range(),
+  followsTask: false,
   outboxRow: range(),
   parent: -1,
   part: 0,
@@ -153,6 +155,7 @@ const reader = new FieldReader();
 export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
   into.appId = into.priority = into.timeoutMs = into.idempotencyMs = into.part = 0;
   into.runAtMs = into.delayMs = into.parent = -1;
+  into.followsTask = false;
   clear(into.policy);
   clear(into.idempotencyKey);
   clear(into.debounce);
@@ -168,6 +171,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
     if (tag === 0x08) into.appId = reader.number();
     else if (tag === 0x12) reader.range(into.processor);
     else if (tag === 0x1a) reader.range(into.arguments);
+    else if (tag === 0x88) into.followsTask = reader.number() !== 0;
     else if (tag === 0x20) into.runAtMs = reader.number();
     else if (tag === 0x28) into.delayMs = reader.number();
     else if (tag === 0x30) into.priority = reader.number();

@@ -35,13 +35,7 @@ import { Debounces } from './runs/debounces.js';
 import { EndedRuns } from './runs/ended-runs.js';
 import { FinishDeadlines } from './runs/finish-deadlines.js';
 import { Gates } from './runs/gates.js';
-import {
-  Duplicates,
-  IdempotencyKeys,
-  IdempotencyStore,
-  idempotencyKeysMax,
-  OtherProcessors,
-} from './runs/idempotency-keys.js';
+import { Duplicates, IdempotencyKeys, IdempotencyStore, idempotencyKeysMax } from './runs/idempotency-keys.js';
 import { RunRelations } from './runs/part-group.js';
 import { PastAttempts } from './runs/past-attempts.js';
 import { Recencies } from './runs/recencies.js';
@@ -222,7 +216,6 @@ export class ShardState {
   readonly repeatedSignals: Duplicates = new Duplicates(recentSignalsMin);
   /** Has final states instead of ids, for the duplicates of runs that this process had forgotten. Replay must not read it. */
   readonly duplicateStates: Duplicates = new Duplicates();
-  readonly otherProcessors: OtherProcessors = new OtherProcessors();
   readonly stats: RunStats = new RunStats(this.runs, this.queues, this.jobs);
   /** The replay rules in force. */
   rules: number = replayRulesFirst;

@@ -32,7 +32,7 @@ export function historyEntry(
   const isStatusCut = status !== undefined && status.length > historyPayloadBytesMax;
   const rare = rareFields(run, isStatusCut ? undefined : status, details.trailers);
   const payloadBytes = givenBytes + resultBytes + textBytesMax(digests) + (rare?.pos ?? 0);
-  fields.begin((32 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
+  fields.begin((33 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
   fields.number(0x10, run.run);
@@ -58,6 +58,7 @@ export function historyEntry(
   fields.text(0xba, argumentsArtifact);
   fields.text(0xc2, resultArtifact);
   if (rare !== undefined) fields.encoded(rare.buf, rare.pos);
+  if (details.duplicateOf !== undefined) fields.optional(0x158, details.duplicateOf);
   fields.close(view);
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);

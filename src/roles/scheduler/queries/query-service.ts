@@ -449,10 +449,7 @@ export function runOfRecord(
 ): taskd.IFindRunResponse | undefined {
   if (views.verdict(offset)?.accepted === false) return undefined;
   const run = views.original(offset);
-  if (run !== offset) {
-    const [state = null, processor = null] = [views.originalState(offset), views.otherProcessor(offset)];
-    return { run, isUpdate: views.isUpdate(offset), state, processor };
-  }
+  if (run !== offset) return { run, isUpdate: views.isUpdate(offset), state: views.originalState(offset) ?? null };
   const itsApp = views.appOf(run);
   return itsApp === undefined || itsApp !== (appId ?? itsApp) || views.isRefused(run) ? undefined : { run };
 }

@@ -91,7 +91,8 @@ type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;
 export async function listedRunView(shard: number, app: string, run: RunSnapshot, read: ReadRecord): Promise<RunView> {
   const view = runView(shard, app, run);
   if (run.causeAt < 0 || run.state === taskd.RunState.SUCCEEDED) return view;
-  return { ...view, error: runOutcome(run, await read(run.causeAt)).error };
+  const { error, duplicateOf = null } = runOutcome(run, await read(run.causeAt));
+  return { ...view, error, duplicateOf };
 }
 
 /**
@@ -120,7 +121,8 @@ export function statusIn(record: StoredRecord | undefined): Uint8Array | undefin
 /** Returns an ended run without its arguments. `cause` is the record that ended it. */
 export function endedRunView(shard: number, app: string, run: RunSnapshot, cause: StoredRecord): RunView {
   const view = runView(shard, app, run);
-  const { result, resultArtifact, error } = runOutcome(run, cause);
+  const { result, resultArtifact, error, duplicateOf } = runOutcome(run, cause);
+  if (duplicateOf !== undefined) view.duplicateOf = duplicateOf;
   view.result = result;
   view.error = error;
   if (resultArtifact) view.resultArtifact = resultArtifact;
@@ -141,6 +143,7 @@ export interface RunDetails {
   resultArtifact?: string;
   error: string;
   replayOf: number | null;
+  duplicateOf?: number;
   /** The last two are only for the history. */
   status?: Uint8Array | undefined;
   trailers?: taskd.RunTrailers.$Properties;
@@ -204,6 +207,10 @@ function recordedOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDetai
     details.resultArtifact = digestIn(value, report.artifact);
     if (error.end > error.start) details.error = fromUtf8.decode(value.subarray(error.start, error.end));
   } else details.error = errorWithoutReport(run, type, value);
+  if (type === taskd.RecordType.RUN_PREPARED && run.state === taskd.RunState.CANCELLED) {
+    const prepared = taskd.RunPrepared.decode(value);
+    if (prepared.run === run.run) details.duplicateOf = prepared.keyHolder!;
+  }
   if (run.isReplaced)
     details.error = `replaced by a newer run with its debounce key${details.error && `. The last attempt: ${details.error}`}`;
   return details;
@@ -241,8 +248,10 @@ function errorWithoutReport({ state, attempt, lost, undoLeft }: RunEnd, type: nu
     case taskd.RecordType.APP_DELETE:
       return 'cancelled because its app was deleted';
     case taskd.RecordType.RUN_JOINED: {
-      const { parts, hasSummary } = taskd.RunJoined.decode(value);
+      const { parts, hasSummary, missing } = taskd.RunJoined.decode(value);
       const { failed, total } = parts!;
+      if (missing > 0)
+        return `${missing} of its ${total} items have not arrived, because its caller has stopped sending: repeat the call with the same idempotency key, or map the missing items anew`;
       if (state === taskd.RunState.CANCELLED) return 'cancelled with its parts';
       if (!failed) return '';
       if (!hasSummary) return `${failed} of its ${total} parts did not succeed`;
@@ -253,7 +262,9 @@ function errorWithoutReport({ state, attempt, lost, undoLeft }: RunEnd, type: nu
     case taskd.RecordType.RUN_WOKEN:
       return taskd.RunWoken.decode(value).error;
     case taskd.RecordType.RUN_PREPARED:
-      return taskd.RunPrepared.decode(value).error;
+      return (
+        taskd.RunPrepared.decode(value).error || "not executed, because another run has its task's idempotency key"
+      );
     case taskd.RecordType.RUN_REFUSED:
       return taskd.RunRefused.decode(value).message;
     case taskd.RecordType.RUN_EXPIRED:

@@ -41,8 +41,7 @@ export function answerAwaitSignal(
     const { run, isDuplicate, receipt, isOpen } = signal;
     const appId = receipt?.appId ?? views.appOf(run);
     if (appId !== undefined) queries.checkMayView(appId, call.peer);
-    const processor = views.otherProcessor(atLeast) ?? null;
-    if (!wait || (isOpen && !mayWait)) call.reply({ run, isDuplicate, firstAt: receipt?.at ?? atLeast, processor });
+    if (!wait || (isOpen && !mayWait)) call.reply({ run, isDuplicate, firstAt: receipt?.at ?? atLeast });
     else if (isOpen) awaitChange(queries, driver, receipt!.at, waitMs ?? waitMsMax, call, answer);
     else if (receipt?.replyAt == null) throw noReply(driver, receipt);
     else {

@@ -284,9 +284,8 @@ t.test('runs are found by idempotency key, and maps list their parts', (t) => {
     t.equal(first.err, '');
     t.match(await taskctl(stage, submit), { out: first.out, err: /earlier run .* has this idempotency key/ });
     t.match(JSON.parse((await taskctl(stage, `${submit} --json`)).out), { isDuplicate: true });
-    const ofOther = 'runs submit a other --idempotency-key once';
-    t.match(await taskctl(stage, ofOther), { code: 0, out: first.out, err: /of another processor, "later"/ });
-    t.match(await taskctl(stage, `${ofOther} --wait`), { out: '', err: /of another processor.*use another key/ });
+    const ofOther = await taskctl(stage, 'runs submit a other --idempotency-key once');
+    t.match(ofOther, { out: '', err: /a run of "later" has its idempotency key/ });
     t.match((await taskctl(stage, 'runs get --app a --idempotency-key once')).out, /^key +k$/m);
     t.match(await taskctl(stage, 'runs cancel --app a --idempotency-key other'), { code: 3 });
     await taskctl(stage, 'runs cancel --app a --idempotency-key once');

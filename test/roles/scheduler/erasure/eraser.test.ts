@@ -457,7 +457,7 @@ t.test('nothing is left of a run and a removed job with all their settings', (t)
     ...keyed,
     ...fullSettings,
     ...{ traceparent: secret, itemsDigest: bytes, debounce: null },
-    ...{ runAtMs: null, delayMs: null, parent: null, part: 0, outboxRow: null },
+    ...{ runAtMs: null, delayMs: null, parent: null, part: 0, outboxRow: null, followsTask: true, resumes: null },
   };
   const put: Filled<taskd.JobPut.$Properties> = {
     ...fullSettings,

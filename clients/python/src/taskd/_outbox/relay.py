@@ -26,7 +26,6 @@ from .._errors import InvalidRequest, TaskdError
 from .._http import Http, Request, Server, path_of
 from .._lease import logger
 from .._model import Duration, Json, seconds
-from .._submissions import warn_of_other
 from .._upgrade import RELEASE_PATH
 from .database import Database, Source
 from .table import Row
@@ -154,8 +153,6 @@ class Relay:
                 taken.append(row)
             elif refusal := outcome.get("refusal"):
                 refused[refusal].append(row)
-            if other := outcome.get("duplicateOf"):
-                warn_of_other(app, row.processor, other["processor"])
         if taken:
             self._table.mark_submitted(self._execute, taken)
         if done := done + taken:

@@ -104,7 +104,6 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): Sections {
     inputs: inputSection(state),
     originals: originalSection(state),
     duplicateStates: state.duplicateStates,
-    otherProcessors: state.otherProcessors,
     runKeys: runKeySection(state),
     attempts: state.pastAttempts,
     outputs: state.outputs,

@@ -304,12 +304,7 @@ export class Views {
   outboxRows(appId: number, keys: readonly string[], readAt: number): taskd.OutboxRowsResponse.$Properties {
     const { queues, committedEnd } = this.#state;
     const known = queues.apps.get(appId)?.outboxKeys;
-    const outcomes = keys.map((key) => {
-      const outcome = known?.outcome(key, readAt, committedEnd) ?? {};
-      const offset = known?.heldAt(key) ?? -1;
-      const processor = this.otherProcessor(offset);
-      return processor === undefined ? outcome : { ...outcome, run: this.original(offset), processor };
-    });
+    const outcomes = keys.map((key) => known?.outcome(key, readAt, committedEnd) ?? {});
     return { readAt: committedEnd, outcomes };
   }
 
@@ -456,11 +451,6 @@ export class Views {
   /** If the record at `offset` is a recent duplicate of a run that the shard had forgotten: how that run has ended. */
   originalState(offset: number): taskd.RunState | undefined {
     return this.#state.duplicateStates.find(offset);
-  }
-
-  /** If a run of another processor had the idempotency key of the recent record at `offset`: that processor. */
-  otherProcessor(offset: number): string | undefined {
-    return this.#state.otherProcessors.find(offset);
   }
 
   /** True if the record at `offset` has recently updated a debounced run. `original` returns that run. */
@@ -755,7 +745,7 @@ export class Views {
       restarts: this.#state.journals.facts.restarts(row),
       outputLeases: this.#state.outputs.leasesOf(row),
       outputOutline: this.#state.outputs.outlineOf(row),
-      lacksItems: isLive && (relations.groups.get(row)?.missing ?? 0) > 0,
+      lacksItems: (isLive || runs.isDeadLetter(row)) && (relations.groups.get(row)?.missing ?? 0) > 0,
     };
     return isErased ? erasedSnapshot(run) : run;
   }

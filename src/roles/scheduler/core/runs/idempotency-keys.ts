@@ -473,70 +473,38 @@ function savedProcessors({ table, processor }: FrozenStore, slots: number[]): ta
   return processors.length === 0 ? {} : { processors, processorNumbers: packNumbers(numbers) };
 }
 
-/** Has a value for each of some recent records, by their offsets. It keeps at least `sizeMin`. */
-class RecentRecords<V> {
-  #newer = new Map<number, V>();
-  #older = new Map<number, V>();
+/**
+ * Maps the offset of each recent duplicate record to the id of the original run. A *duplicate* is a request that
+ * created no run, because an equivalent run exists. Either that run has the same idempotency key, or the request is a
+ * backfill of that run's fire.
+ */
+export class Duplicates {
+  #newer = new Map<number, number>();
+  #older = new Map<number, number>();
   readonly #sizeMin: number;
 
   constructor(sizeMin: number = duplicatesMin) {
     this.#sizeMin = sizeMin;
   }
 
-  add(offset: number, value: V): void {
-    if (this.#newer.set(offset, value).size < this.#sizeMin) return;
+  add(offset: number, run: number): void {
+    if (this.#newer.set(offset, run).size < this.#sizeMin) return;
     this.#older = this.#newer;
     this.#newer = new Map();
   }
 
-  find(offset: number): V | undefined {
+  find(offset: number): number | undefined {
     return this.#newer.get(offset) ?? this.#older.get(offset);
   }
 
-  protected get isEmpty(): boolean {
-    return this.#older.size + this.#newer.size === 0;
-  }
-
-  /** Oldest first. */
-  protected entries(): [offset: number, value: V][] {
-    return [...this.#older, ...this.#newer];
-  }
-}
-
-/**
- * Has the recent submissions whose idempotency key a run of another processor had, with that processor. Only answers to
- * clients read it.
- */
-export class OtherProcessors extends RecentRecords<string> {
-  /** Call this for a record that asks for a run of `processor`, if another run holds its `key`. */
-  note(offset: number, keys: IdempotencyKeys, key: string, processor: string): void {
-    const other = keys.processorOf(key);
-    if (other !== '' && other !== processor) this.add(offset, other);
-  }
-
-  saved(): taskd.SavedText.$Properties[] {
-    return this.entries().map(([offset, text]) => ({ offset, text }));
-  }
-
-  restore({ offset, text }: taskd.SavedText): void {
-    this.add(offset, text);
-  }
-}
-
-/**
- * Maps the offset of each recent duplicate record to the id of the original run. A *duplicate* is a request that
- * created no run, because an equivalent run exists. Either that run has the same idempotency key, or the request is a
- * backfill of that run's fire.
- */
-export class Duplicates extends RecentRecords<number> {
   /** Two lists of numbers: the offsets and their runs, oldest first. */
   packed(): [offsets: Uint8Array, runs: Uint8Array] {
-    const entries = this.entries();
+    const entries = [...this.#older, ...this.#newer];
     return [packNumbers(entries.map(([offset]) => offset)), packNumbers(entries.map(([, run]) => run))];
   }
 
   saved(): Uint8Array[][] {
-    return this.isEmpty ? [] : [this.packed()];
+    return this.#older.size + this.#newer.size === 0 ? [] : [this.packed()];
   }
 
   restore(packed: readonly Uint8Array[]): void {

@@ -67,11 +67,6 @@ export class OutboxKeys {
     this.release(this.#held.keys(), offset);
   }
 
-  /** The offset of the RunSubmit of a held key. */
-  heldAt(key: string): number | undefined {
-    return this.#held.get(key);
-  }
-
   /** Ignores refusals before `readAt`, and records from `committedEnd` on. */
   outcome(key: string, readAt: number, committedEnd: number): taskd.OutboxOutcome.$Properties {
     const heldAt = this.#held.get(key);

@@ -87,6 +87,11 @@ export class PartGroup {
     return this.total - this.created - this.unborn.size;
   }
 
+  /** True for a map that lacks items, if all parts that it has have ended. */
+  get awaitsOnlyItems(): boolean {
+    return !this.isCancelled && this.missing > 0 && this.succeeded + this.failed + this.missing === this.total;
+  }
+
   /** True if all parts have ended, and none of them can be replayed. */
   get isSettled(): boolean {
     return this.isComplete && this.deadLetters === 0;

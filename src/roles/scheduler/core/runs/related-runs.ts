@@ -63,8 +63,9 @@ export class RelatedRuns {
     const parent = runs.find(group.parent);
     runs.watches.touch(parent);
     notePartEnd(this.#state, row, parent);
-    if (!group.isComplete) return;
     const isJoined = parent === 0 || !runs.hasTrait(parent, Trait.PARENT);
+    if (!isJoined && group.awaitsOnlyItems) relations.undecided.add(parent);
+    if (!group.isComplete) return;
     // A parent that needs a cancelled or purged part would only die again.
     const canSucceed =
       group.failed === 0 || (runs.policyOf(row)!.summary !== '' && this.#mayDoWithoutParts(group, parent));

@@ -7,6 +7,7 @@ import {
   replayRulesBackfills,
   replayRulesCentre,
   replayRulesDeclarations,
+  replayRulesDefaults,
   replayRulesErasure,
   replayRulesJobChanges,
   replayRulesMailbox,
@@ -38,6 +39,7 @@ import { RunPreparer } from '../tasks/run-preparer.js';
 import { type Correction, correctionOf } from './corrections.js';
 import { scopeOf } from './debounces.js';
 import { beginDeadlines } from './finish-deadlines.js';
+import { keyConflict } from './key-conflict.js';
 import { OutboxKeys } from './outbox-keys.js';
 import { type Part, PartGroup } from './part-group.js';
 import { type LabelledPolicy, labelledPolicy } from './policy-labels.js';
@@ -78,7 +80,9 @@ export class RunCreator {
    * `problem` makes the run invalid. A child has the `heldKeys` of its `Caller`.
    */
   submitted(record: Submission, appendMs: number, problem = '', heldKeys?: readonly string[]): boolean {
-    return this.#submitted(record, readSubmit(record.value ?? noBytes, this.#submit), appendMs, problem, 0, heldKeys);
+    const isRead = readSubmit(record.value ?? noBytes, this.#submit);
+    this.#submit.followsTask = false;
+    return this.#submitted(record, isRead, appendMs, problem, 0, heldKeys);
   }
 
   /** Like `submitted`, for a client's record, which may be a row of an outbox. */
@@ -93,7 +97,9 @@ export class RunCreator {
     const keys = (this.#state.queues.app(appId).outboxKeys ??= new OutboxKeys());
     if (row === undefined || !keys.take(row, record.offset)) return false;
     this.#submitted(record, isRead, appendMs, '', row.lateMs);
-    const refusal = this.#state.bad.get(record.offset);
+    const { bad, verdicts, rules } = this.#state;
+    const verdict = rules < replayRulesDefaults ? undefined : verdicts.get(record.offset);
+    const refusal = bad.get(record.offset) ?? verdict;
     if (refusal !== undefined) keys.refuse(row.key, record.offset, refusal.message);
     return true;
   }
@@ -115,7 +121,9 @@ export class RunCreator {
     const { processor, retry, idempotencyKey } = fields;
     const hasKeys = isRead && hasPolicies && fields.policy.end + idempotencyKey.end > 0;
     const key = hasKeys ? textIn(value, idempotencyKey) : '';
-    if (key !== '' && this.#isDuplicate(record.offset, queues.app(fields.appId).idempotencyKeys?.find(key, appendMs))) {
+    const holder = key === '' ? undefined : queues.app(fields.appId).idempotencyKeys?.find(key, appendMs);
+    if (holder !== undefined && this.#resumesMap(record, holder, appendMs)) return true;
+    if (this.#isDuplicate(record.offset, holder)) {
       this.#noteOutcome(record.offset, key, textIn(value, processor));
       this.#noteDuplicate(record, key, appendMs);
       return false;
@@ -166,6 +174,8 @@ export class RunCreator {
     if (isRead) this.#storeArguments(row, record, isArtifact);
     this.#state.traces.add(record.offset, value, fields.traceparent);
     queues.at(queue).app.submittedTotal++;
+    if (fields.followsTask && debounce === undefined && rules >= replayRulesDefaults)
+      runs.setTrait(row, Trait.FOLLOWS_TASK);
     if (hasKeys) {
       // A refused run has its labels too, because an erasure must find its arguments.
       const labelled = this.#applyLabels(row, value);
@@ -195,6 +205,18 @@ export class RunCreator {
       cancelRivals(this.#state, this.#machine, row, appendMs);
     }
     if ((hasPolicy || debounce !== undefined) && refusal === undefined) this.#state.recencies.submitted(row);
+    return true;
+  }
+
+  /** Replays the map `run` if the record has it in `resumes`. */
+  #resumesMap({ offset, value }: Submission, run: number, appendMs: number): boolean {
+    const { runs, relations, recencies, rules } = this.#state;
+    const dead = runs.find(run);
+    if (rules < replayRulesDefaults || dead === 0 || !runs.isDeadLetter(dead) || runs.isErased(dead)) return false;
+    const group = relations.groups.get(dead);
+    if (!group?.missing || group.isCancelled || tryDecode(taskd.RunSubmit, value!)?.resumes !== run) return false;
+    if (recencies.conflict(dead) !== undefined) return false;
+    this.#replay(dead, offset, appendMs);
     return true;
   }
 
@@ -255,15 +277,16 @@ export class RunCreator {
 
   /** The processor that is stored with the idempotency key of the run in `row`. */
   #processorForKey(row: number): string {
-    const { queues, rules } = this.#state;
-    return rules < replayRulesDeclarations ? '' : queues.of(row).processor;
+    const { queues, relations, rules } = this.#state;
+    return rules < replayRulesDeclarations ? '' : (relations.groups.get(row) ?? queues.of(row)).processor;
   }
 
-  /** The shard may forget the run of the duplicate at `offset`, so its key tells the client whose it is and how it ended. */
+  /** The shard may forget the run of the duplicate at `offset`, so its key says whose it is and how it ended. */
   #noteOutcome(offset: number, key: string, processor: string): void {
-    const { runs, queues, duplicates, duplicateStates, otherProcessors } = this.#state;
+    const { runs, queues, duplicates, duplicateStates } = this.#state;
     const keys = queues.app(this.#submit.appId).idempotencyKeys!;
-    otherProcessors.note(offset, keys, key, processor);
+    const conflict = keyConflict(keys, key, processor);
+    if (conflict !== undefined) this.#state.refuse(offset, conflict.code, conflict.message);
     const state = keys.finalState(key);
     if (state !== 0 && runs.find(duplicates.find(offset)!) === 0) duplicateStates.add(offset, state);
   }
@@ -436,6 +459,8 @@ export class RunCreator {
     const row = this.#createLike(dead, id, runs.queue.get(dead), appendMs);
     if (correction !== undefined) this.#correct(row, relations.parts.get(dead), correction, added);
     runs.setFlag(row, Flag.IS_REPLAY);
+    // A run that has died before its first lease may still lack its idempotency key.
+    runs.setTrait(row, Trait.FOLLOWS_TASK, runs.hasTrait(dead, Trait.FOLLOWS_TASK) && runs.lease.get(dead) < 0);
     const staysSuperseded = isHalfUndone(this.#state, dead) && this.#state.recencies.conflict(dead) !== undefined;
     if (!staysSuperseded) this.#state.recencies.replayed(dead, row);
     runs.setTrait(row, Trait.PART, runs.hasTrait(dead, Trait.PART));
@@ -468,7 +493,7 @@ export class RunCreator {
     const key = relations.keys.get(dead);
     if (key !== undefined) {
       relations.keys.set(row, app.id, key);
-      app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax, this.#processorForKey(row));
+      app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax, this.#processorForKey(dead));
     }
     const scope = this.#state.debounces.of(dead)?.scope;
     if (scope !== undefined && !staysSuperseded)
@@ -580,10 +605,16 @@ export class RunCreator {
   }
 
   /** RunJoined: all parts have ended. Ends the parent, or queues it for its summary. */
-  joined({ run, parts }: taskd.RunJoined, offset: number, appendMs: number): boolean {
+  joined({ run, parts, missing }: taskd.RunJoined, offset: number, appendMs: number): boolean {
     const { runs, relations } = this.#state;
     const row = this.#parentRow(run);
     const group = relations.groups.get(row);
+    if (missing > 0) {
+      if (group?.missing !== missing || !group.awaitsOnlyItems) return false;
+      this.#waiting.stopWaiting(row);
+      this.#machine.ends.end(row, RunState.DEAD, offset, appendMs);
+      return true;
+    }
     if (!group?.isComplete) return false;
     // An erasure can turn a success into a failure. The parent's error and its caller take the count from the record.
     if (this.#state.rules >= replayRulesStopping && (parts?.failed ?? 0) !== group.failed) return false;
@@ -687,12 +718,13 @@ export class RunCreator {
   }
 
   #preparePart(row: number, appendMs: number): void {
-    const { runs, lines, finishDeadlines } = this.#state;
-    const { map, finishWithinMs } = runs.policyOf(row)!;
+    const { runs, lines, deadlines, finishDeadlines } = this.#state;
+    const { map, startWithinMs, finishWithinMs } = runs.policyOf(row)!;
     if (map) this.preparer.argumentsChanged(row);
     const isPrepared = this.preparer.created(row);
     if (runs.policyOf(row)!.ordered) lines.join(row);
-    // Otherwise the parent's deadline stops the part.
+    // Otherwise the parent's deadlines hold for the part.
+    if (isPrepared && startWithinMs === 0) deadlines.begin(row, appendMs, 'log');
     if (isPrepared && finishWithinMs === 0) finishDeadlines.begin(row, appendMs, 'log');
   }
 

@@ -58,6 +58,8 @@ export const Trait = {
   OVERLAPPED: 256,
   /** The run's debounced successor has replaced it. See debounces.ts. */
   REPLACED: 512,
+  /** See `RunSubmit.follows_task`. */
+  FOLLOWS_TASK: 1_024,
 } as const;
 
 /** Where a run waits. This isn't recorded in the log, so it may differ between processes. */

@@ -101,9 +101,10 @@ export function* newestFirst(runs: RunTable, isChosen: (row: number) => boolean)
   return ids;
 }
 
-/** A checkpoint has one byte for traits. Two that only runs without a job have share their bits with two of jobs' runs. */
+/** In a checkpoint, two traits that only runs without a job have share their bits with two of jobs' runs. */
 function savedTraits(traits: number): number {
-  return (traits & 255) | (traits & Trait.OVERLAPPED && Trait.BACKFILL) | (traits & Trait.REPLACED && Trait.DELAYED);
+  const others = traits & ~(Trait.OVERLAPPED | Trait.REPLACED);
+  return others | (traits & Trait.OVERLAPPED && Trait.BACKFILL) | (traits & Trait.REPLACED && Trait.DELAYED);
 }
 
 function traitsWithoutJob(saved: number): number {

@@ -1,3 +1,4 @@
+import { replayRulesDefaults } from '../../../../model/replay-rules.js';
 import { MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
@@ -5,6 +6,7 @@ import type { Tables } from '../shard-state.js';
 import type { Shortage } from '../shortage.js';
 import { type FixedState, lackedBits } from '../tasks/fixed-settings.js';
 import { Orphans } from './orphans.js';
+import type { PartGroup } from './part-group.js';
 import { Place } from './run-table.js';
 
 const { RecordType } = taskd;
@@ -15,6 +17,8 @@ const { RecordType } = taskd;
 const unbornMax = 10_000;
 /** While memory is low, a parent isn't split while this many runs of its processor are ready: the workers have enough. */
 const readyMax = 5_000;
+/** How long a map whose parts have all ended waits for its next item. */
+const itemsWaitMs = 60_000;
 
 type State = FixedState & Tables<'windDowns' | 'ownership'>;
 
@@ -23,6 +27,7 @@ export class Splitter {
   readonly #state: State;
   readonly #owner: Owner;
   readonly #orphans: Orphans;
+  readonly #itemWaits = new WeakMap<PartGroup, { run: number; missing: number; sinceMs: number }>();
 
   constructor(state: State, owner: Owner) {
     this.#state = state;
@@ -72,9 +77,28 @@ export class Splitter {
           else decisions.addOnRun(row, RecordType.RUN_PART, value);
           if (left === 0) break;
         }
-      } else relations.undecided.delete(row);
+      } else if (isDue && group?.awaitsOnlyItems && this.#state.rules >= replayRulesDefaults)
+        this.#awaitItems(row, group, monoMs);
+      else relations.undecided.delete(row);
     }
     this.#orphans.decide(monoMs);
+  }
+
+  /** Ends a map whose caller has stopped sending its items. */
+  #awaitItems(row: number, group: PartGroup, monoMs: number): void {
+    const { runs, ownership } = this.#state;
+    const { decisions, timers, activeSinceMs, isCutOff } = this.#owner;
+    const { missing, counts: parts } = group;
+    const run = runs.id.get(row);
+    let wait = this.#itemWaits.get(group);
+    if (wait?.missing !== missing || wait.run !== run || isCutOff)
+      this.#itemWaits.set(group, (wait = { run, missing, sinceMs: monoMs }));
+    const leftMs = Math.max(wait.sinceMs, activeSinceMs) + itemsWaitMs - monoMs;
+    if (leftMs > 0) timers.lookAgainIn(leftMs);
+    else {
+      const value = taskd.RunJoined.encode({ epoch: ownership.epoch, run, parts, missing }).finish();
+      decisions.addOnRun(row, RecordType.RUN_JOINED, value);
+    }
   }
 
   /** Returns the number of parts, or 0 if the parent must wait. */

@@ -9,11 +9,17 @@ import { ErrorCode } from '../../../../base/errors.js';
 import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { takesSignal } from '../../../../model/event-order.js';
 import { runKeyBytesMax, signalAboutProblem } from '../../../../model/policy-rules.js';
-import { replayRulesConversations, replayRulesLibraries, replayRulesMailbox } from '../../../../model/replay-rules.js';
+import {
+  replayRulesConversations,
+  replayRulesDefaults,
+  replayRulesLibraries,
+  replayRulesMailbox,
+} from '../../../../model/replay-rules.js';
 import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
 import { lacksBody } from '../../../../model/values/detached.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { keyHash } from '../erasure/key-hash.js';
+import { keyConflict } from '../runs/key-conflict.js';
 import type { Tables } from '../shard-state.js';
 import { unknownSignalRefusal } from '../tasks/signal-names.js';
 import { deadConversationRefusal, type SignalRefusal } from './dead-conversations.js';
@@ -75,7 +81,6 @@ type State = Tables<
   | 'relations'
   | 'receipts'
   | 'duplicates'
-  | 'otherProcessors'
   | 'signalledRuns'
   | 'repeatedSignals'
   | 'bad'
@@ -106,9 +111,10 @@ export class SignalMachine {
       return { code: ErrorCode.TOO_LARGE, message };
     }
     const holder = isByKey ? keyHolder(this.#state, signal, appendMs) : signal.run;
-    if (start !== undefined && holder !== undefined) {
+    if (start !== undefined && holder !== undefined && rules >= replayRulesDefaults) {
       const keys = this.#state.queues.app(signal.appId!).idempotencyKeys!;
-      this.#state.otherProcessors.note(offset, keys, signal.runKey, signal.start!.processor ?? '');
+      const conflict = keyConflict(keys, signal.runKey, signal.start!.processor ?? '');
+      if (conflict !== undefined) return conflict;
     }
     let row = holder === undefined ? 0 : journals.rowFor(holder);
     const hash = this.#hashOf(signal, isByKey, row);

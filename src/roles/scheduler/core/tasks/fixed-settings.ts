@@ -4,8 +4,9 @@
  */
 
 import { byName, type LabelList, mergedLabels } from '../../../../model/labels.js';
-import { isMark } from '../../../../model/lack-marks.js';
+import { type Computable, isMark } from '../../../../model/lack-marks.js';
 import { hasParts } from '../../../../model/policy-rules.js';
+import { replayRulesDefaults } from '../../../../model/replay-rules.js';
 import { catalogue, isSet } from '../../../../model/setting-catalogue.js';
 import { Bit, isOwn } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -24,16 +25,18 @@ export const policyBits: number = singleNames.reduce((bits, name) => bits | Bit[
 export const fixedBits: number = policyBits | Bit.priority | Bit.labels;
 export const computableBits: number = Bit.key | Bit.labels | Bit.uses;
 export const partsBits: number = Bit.parts | Bit.broadcast | Bit.summary | Bit.allowFailures;
+/** These can keep a run from executing. Only a run with `Trait.FOLLOWS_TASK` lacks them. */
+const submitBits = Bit.idempotencyKey | Bit.startWithinMs;
 export const noPolicy: taskd.RunPolicy = new taskd.RunPolicy();
 
 export type Computed = Pick<taskd.RunPrepared, 'key' | 'labels' | 'uses'>;
 export const noComputed: Computed = { key: '', labels: [], uses: [] };
-export type FixedState = Tables<'runs' | 'queues' | 'specs' | 'tasks' | 'journals' | 'relations'>;
+export type FixedState = Tables<'runs' | 'queues' | 'specs' | 'tasks' | 'journals' | 'relations' | 'rules'>;
 
 /** The bits of the fixed settings that are functions in this declaration. */
 export function computedBits(declaration: taskd.TaskDeclaration | undefined): number {
-  const has = (name: keyof Computed): number => (declaration?.computed.includes(name) ? Bit[name] : 0);
-  return has('key') | has('labels') | has('uses');
+  const has = (name: Computable): number => (declaration?.computed.includes(name) ? Bit[name] : 0);
+  return has('key') | has('labels') | has('uses') | has('idempotencyKey');
 }
 
 /** Undefined unless the run's processor has a current declaration. */
@@ -60,10 +63,23 @@ export function offeredBits(state: FixedState, row: number, task: TaskEntry): nu
   const { runs, specs } = state;
   const spec = specs.at(runs.spec.get(row));
   let bits = unsettledBits(spec, task);
+  if (task.bits & submitBits && runs.hasTrait(row, Trait.FOLLOWS_TASK)) bits |= openSubmitBits(state, row, task);
   // A limit for each key can't hold for a retry without its key.
   if (bits !== 0 && hasBegun(state, row))
     bits &= isBetweenAttempts(state, row) && !runs.policyOf(row)?.key ? Bit.key : 0;
   return bits === 0 ? 0 : withoutOwn(task, bits, spec, runs.priority.get(row), runs.policyOf(row));
+}
+
+/** Those of the task's idempotency key and deadline to start that the run doesn't have yet. A summary gets neither. */
+export function openSubmitBits({ runs, specs, relations, rules }: FixedState, row: number, task: TaskEntry): number {
+  const { inherited, explicit } = specs.at(runs.spec.get(row));
+  let bits = task.bits & submitBits & ~(inherited | explicit);
+  if (bits === 0 || rules < replayRulesDefaults || relations.groups.has(row)) return 0;
+  const { startWithinMs, overlap } = runs.policyOf(row) ?? noPolicy;
+  if (startWithinMs > 0) bits &= ~Bit.startWithinMs;
+  // The submit has already cancelled the run whose duplicate it would be.
+  const hasReplaced = overlap === taskd.Overlap.OVERLAP_CANCEL_PREVIOUS;
+  return hasReplaced || relations.keys.get(row) !== undefined ? bits & ~Bit.idempotencyKey : bits;
 }
 
 /** The fixed settings of the task that a run or job with this spec hasn't taken. Some may have values of its own. */
@@ -117,6 +133,7 @@ export function fixedPolicy(
   const declared = (policy ?? noPolicy) as taskd.RunPolicy;
   const merged = new taskd.RunPolicy(own);
   for (const name of singleNames) if (bits & Bit[name]) Reflect.set(merged, name, declared[name]);
+  if (bits & Bit.startWithinMs) merged.startWithinMs = declared.startWithinMs;
   if (bits & Bit.key) merged.key ||= computed.key;
   if (bits & Bit.uses)
     merged.uses = joined(catalogue.uses.max!, ownUsesIn(own.uses, spec), declared.uses, computed.uses);

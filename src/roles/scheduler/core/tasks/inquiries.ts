@@ -3,17 +3,19 @@
  *
  * Workers with the current declaration are asked first. If they all refuse the arguments, those of other releases are
  * asked, so that a deploy kills no run that a connected worker accepts. A setting whose function fails is asked for in the same
- * way. If it fails everywhere, the run executes without it.
+ * way. If it fails everywhere, the run becomes a dead letter.
  */
 
 import { type Computable, computables } from '../../../../model/lack-marks.js';
+import { replayRulesDefaults } from '../../../../model/replay-rules.js';
 import { Bit } from '../../../../model/setting-origins.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
+import { keyConflict } from '../runs/key-conflict.js';
 import type { ShardState } from '../shard-state.js';
-import { type Computed, computedBits, lackedBits } from './fixed-settings.js';
-import { computedProblem } from './run-preparer.js';
+import { computedBits, lackedBits } from './fixed-settings.js';
+import { computedProblem, keyHolder } from './run-preparer.js';
 import type { TaskEntry } from './task-table.js';
 
 /** Maximum number of open requests of a session. */
@@ -24,7 +26,7 @@ const returnedMs = 1_000;
 const refusalsMax = 16;
 const errorLengthMax = 4_096;
 
-type Result = Pick<taskd.RunPrepared.$Properties, Computable | 'computed' | 'warnings' | 'error'>;
+type Result = Pick<taskd.RunPrepared.$Properties, Computable | 'computed' | 'error' | 'keyHolder'>;
 
 const namesIn = (bits: number): Computable[] => computables.filter((name) => bits & Bit[name]);
 
@@ -34,7 +36,7 @@ export interface Inquiry {
   readonly argumentsAt: number;
   isWritten: boolean;
   /** What workers have computed so far, and the bits of these settings. */
-  readonly values: Partial<Computed>;
+  readonly values: Partial<Pick<taskd.RunPrepared, Computable>>;
   computed: number;
   /** The first failure of each function. */
   readonly failures: Partial<Record<Computable, string>>;
@@ -122,14 +124,16 @@ export class Inquiries {
 
   /** `workers` are all that have the task's processor. */
   round(task: TaskEntry, workers: readonly Session[]): Round {
-    const computed = computedBits(task.current);
-    const current = workers.filter((each) => hashOf(each, task) === task.newest);
+    const all = workers.filter((each) => hashOf(each, task) === task.newest);
+    const able = all.filter((each) => functionsOf(each, task) === computedBits(task.current));
+    const current = able.length > 0 ? able : all;
+    const computed = current.length > 0 ? functionsOf(current[0]!, task) : 0;
     let free = current.filter((each) => this.#hasRoom(each));
     return {
       resultFor: (row, inquiry) => {
         if (inquiry.problem !== '') return { error: inquiry.problem };
         const wanted = lackedBits(this.#state, row, task) & computed & ~inquiry.computed;
-        if (wanted === 0) return resultOf(task, inquiry, 0);
+        if (wanted === 0) return this.#result(task, row, inquiry);
         // The arguments may have to be read from the log, which doesn't have this run yet. See `ShardCore.preview`.
         if (inquiry.argumentsAt >= this.#state.uncommittedFrom) return undefined;
         if (inquiry.untilMs > this.#owner.monoMs && inquiry.asked!.isCurrent) {
@@ -164,11 +168,29 @@ export class Inquiries {
       this.#ask(task, row, inquiry, wanted, free);
       return undefined;
     }
-    // The other workers don't have these functions. Only a lease can show whether they accept the run.
-    if (inquiry.isAccepted || left.length > 0) return resultOf(task, inquiry, wanted);
-    if (!router.mayReconnect(monoMs)) return { error: inquiry.error };
-    timers.lookAgainIn(returnedMs);
-    return undefined;
+    const failed = namesIn(wanted).find((name) => name in inquiry.failures);
+    // Only releases without these settings may accept the arguments. A lease shows whether they do.
+    if (failed === undefined && (inquiry.isAccepted || left.length > 0)) return this.#result(task, row, inquiry);
+    if (router.mayReconnect(monoMs)) {
+      timers.lookAgainIn(returnedMs);
+      return undefined;
+    }
+    if (failed === undefined) return { error: inquiry.error };
+    const problem = `no worker could compute the ${failed} of task "${task.name}"`;
+    const remedy = 'make its function work for such arguments, and replay the run';
+    return this.#result(task, row, inquiry, `${problem}: ${remedy}. The error: ${inquiry.failures[failed]}`);
+  }
+
+  /** A duplicate doesn't execute, so the `error` of another setting doesn't matter for it. */
+  #result({ name, current }: TaskEntry, row: number, { values, computed }: Inquiry, error = ''): Result {
+    const isKeyed = (lackedBits(this.#state, row) & Bit.idempotencyKey) !== 0;
+    const idempotencyKey = isKeyed ? (values.idempotencyKey ?? current!.idempotencyKey) : '';
+    const holder = keyHolder(this.#state, row, idempotencyKey);
+    if (holder !== undefined) {
+      const keys = this.#state.queues.of(row).app.idempotencyKeys!;
+      error = keyConflict(keys, idempotencyKey, name)?.message ?? '';
+    }
+    return { ...values, computed, error, idempotencyKey, keyHolder: holder ?? null };
   }
 
   /** Returns the worker that it has asked. The workers take turns, but one that has failed to answer comes last. */
@@ -212,15 +234,9 @@ export class Inquiries {
 }
 
 const hashOf = ({ info }: Session, { name }: TaskEntry): string => info.tasks?.get(name)?.hash ?? '';
-const functionsOf = ({ info }: Session, { name }: TaskEntry): number =>
-  computedBits(info.tasks?.get(name)?.declaration);
 
-/** `lacked` has the bits of the settings that no worker has computed. */
-function resultOf({ name: task }: TaskEntry, { values, computed, failures, error }: Inquiry, lacked: number): Result {
-  const warnings = namesIn(lacked).map((name) => {
-    const effect = `the run executes without the ${name} of task "${task}"`;
-    const remedy = `make the task's function for the ${name} work for such arguments`;
-    return `${effect}, because no worker could compute that setting: ${remedy}. The error: ${failures[name] ?? error}`;
-  });
-  return { ...values, computed, warnings };
+/** The bits of the settings that the worker can be asked for. */
+function functionsOf({ info }: Session, { name }: TaskEntry): number {
+  const bits = computedBits(info.tasks?.get(name)?.declaration);
+  return (info.libraryRules ?? 0) < replayRulesDefaults ? bits & ~Bit.idempotencyKey : bits;
 }

@@ -59,6 +59,8 @@ export function appliedSettings(state: State & LimitState, job: Job): taskd.Appl
     policy: {
       ...policy,
       ...{ concurrency, rate, share },
+      startWithinMs:
+        policy.startWithinMs || (spec.explicit & Bit.startWithinMs ? 0 : (task.current.policy?.startWithinMs ?? 0)),
       key: bits & computed & Bit.key ? '' : policy.key,
       labels: [...(bits & Bit.labels ? fixedLabels(labels, spec, task.current.policy?.labels ?? []) : labels)],
     },

@@ -8,6 +8,7 @@
 
 import { NumberList } from '../../../../base/number-list.js';
 import type { Sliced } from '../../../../base/sliced.js';
+import { Bit } from '../../../../model/setting-origins.js';
 import { MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Session } from '../dispatch/session.js';
@@ -235,8 +236,8 @@ export class Preparations {
       const result = round.resultFor(row, inquiry);
       // A deploy may mend the error before the run is due. `hold` then asks again.
       const isPostponed = Boolean(result?.error) && !runs.hasPlace(row, Place.HELD);
-      // The order of these records is the order in which the runs of an ordered key execute.
-      if (result === undefined || isPending) isBehind ||= task.current!.policy?.ordered === true;
+      // The order of these records is the order in which the runs of an ordered key execute, and take an idempotency key.
+      if (result === undefined || isPending) isBehind ||= (task.bits & (Bit.ordered | Bit.idempotencyKey)) !== 0;
       if (result === undefined || isPending || isBehind || decisions.room === 0) continue;
       const fields = isPostponed ? { isPostponed } : result;
       const message = { ...fields, epoch: ownership.epoch, run, hash: task.newest!, argumentsAt: inquiry.argumentsAt };

@@ -1,8 +1,8 @@
 import { usesProblem } from '../../../../model/budget-rules.js';
 import { type LabelList, labelValue } from '../../../../model/labels.js';
-import { markOf } from '../../../../model/lack-marks.js';
+import { type Computable, markOf } from '../../../../model/lack-marks.js';
 import { labelsProblem, lengthProblem, runKeyBytesMax } from '../../../../model/policy-rules.js';
-import { replayRulesDeclarations } from '../../../../model/replay-rules.js';
+import { replayRulesDeclarations, replayRulesDefaults } from '../../../../model/replay-rules.js';
 import { Bit } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { routeOf } from '../dispatch/route.js';
@@ -16,6 +16,7 @@ import {
   type Computed,
   computableBits,
   computedBits,
+  type FixedState,
   fixedBits,
   fixedLabels,
   fixedPolicy,
@@ -25,6 +26,7 @@ import {
   noComputed,
   noPolicy,
   offeredBits,
+  openSubmitBits,
   ownLabelsIn,
   ownUsesIn,
   partsBits,
@@ -40,8 +42,19 @@ const { RunState } = taskd;
 const wholeBits = partsBits | Bit.ordered | Bit.finishWithinMs;
 
 /** Returns what is wrong with the values that a worker has computed, or ''. */
-export function computedProblem({ key = '', labels = [], uses = [] }: Partial<Computed>): string {
-  return lengthProblem('key', key, runKeyBytesMax) || labelsProblem(labels) || usesProblem(uses);
+export function computedProblem(values: Partial<Pick<taskd.RunPrepared, Computable>>): string {
+  const { key = '', labels = [], uses = [], idempotencyKey = '' } = values;
+  return (
+    lengthProblem('key', key, runKeyBytesMax) ||
+    lengthProblem('idempotencyKey', idempotencyKey, runKeyBytesMax) ||
+    labelsProblem(labels) ||
+    usesProblem(uses)
+  );
+}
+
+/** The run that had the idempotency key when the run in `row` was submitted, or has taken it since. */
+export function keyHolder({ runs, queues }: FixedState, row: number, key: string): number | undefined {
+  return key === '' ? undefined : queues.of(row).app.idempotencyKeys?.find(key, runs.created.get(row));
 }
 
 /** Replay's part in preparations: gives runs their task's fixed settings. See fixed-settings.ts and preparations.ts. */
@@ -60,14 +73,17 @@ export class RunPreparer {
    */
   created(row: number, isDebounced = false, heldKeys?: readonly string[]): boolean {
     const task = taskOf(this.#state, row);
-    const lacked = task === undefined ? 0 : offeredBits(this.#state, row, task);
+    if (task === undefined) return false;
+    let lacked = offeredBits(this.#state, row, task);
+    if (task.bits & Bit.startWithinMs && !isDebounced)
+      lacked |= openSubmitBits(this.#state, row, task) & Bit.startWithinMs;
     if (lacked === 0) return false;
-    let later = lacked & computedBits(task!.current);
+    let later = lacked & (computedBits(task.current) | Bit.idempotencyKey);
     if (later & Bit.key) later |= Bit.ordered;
     if (later !== 0) this.#state.observer?.preparations.add(row);
     if ((lacked & ~later) === 0) return false;
-    const policy = this.#policyFor(row, task!, lacked & ~later, noComputed, isDebounced, heldKeys);
-    this.#give(row, task!, lacked & ~later, noComputed, policy);
+    const policy = this.#policyFor(row, task, lacked & ~later, noComputed, isDebounced, heldKeys);
+    this.#give(row, task, lacked & ~later, noComputed, policy);
     return true;
   }
 
@@ -78,7 +94,8 @@ export class RunPreparer {
 
   /** RunPrepared. */
   prepared(message: taskd.RunPrepared, offset: number, appendMs: number): boolean {
-    const { runs, gates, lines, debounces, relations, finishDeadlines, recencies, scheduledRivals } = this.#state;
+    const { runs, gates, lines, debounces, relations, finishDeadlines, recencies, scheduledRivals, rules } =
+      this.#state;
     const { waiting } = this.#machine;
     const row = runs.find(message.run);
     const task = row === 0 || runs.hasFlag(row, Flag.INVALID) ? undefined : taskOf(this.#state, row);
@@ -88,9 +105,13 @@ export class RunPreparer {
       markUnprepared(this.#state, row);
       return true;
     }
-    if (message.error !== '') {
+    if (bits & Bit.idempotencyKey && !this.#takeKey(row, task!, message, appendMs)) return false;
+    if (message.error !== '' || message.keyHolder != null) {
+      // An erasure must find the run's arguments.
+      const labelsBit = rules < replayRulesDefaults ? 0 : bits & message.computed & Bit.labels;
       waiting.stopWaiting(row);
-      this.#machine.ends.end(row, RunState.DEAD, offset, appendMs);
+      if (labelsBit !== 0) this.#give(row, task!, labelsBit, message, noPolicy);
+      this.#machine.ends.end(row, message.error === '' ? RunState.CANCELLED : RunState.DEAD, offset, appendMs);
       return true;
     }
     const before = runs.policyOf(row) ?? noPolicy;
@@ -106,7 +127,6 @@ export class RunPreparer {
     if (changesLines) waiting.leaveLines(row);
     this.#give(row, task!, bits | lacked, message, policy);
     setMarks(runs, row, lacked);
-    for (const text of message.warnings) this.#state.observer?.warned(row, text);
     relations.undecided.delete(row);
     if (changesLines) {
       lines.joinAt(row, offset);
@@ -114,11 +134,12 @@ export class RunPreparer {
       if (isNewRival) cancelSubmittedRivals(this.#state, this.#machine, row, offset, appendMs);
       scheduledRivals.joined(row);
     }
+    const dueMs = runs.due.get(row);
+    const clock = dueMs > appendMs && runs.waitsSince.get(row) === 0 ? 'wall' : 'log';
+    if (bits & Bit.startWithinMs) this.#state.deadlines.begin(row, dueMs, clock);
     if (policy.finishWithinMs !== before.finishWithinMs) {
       // The time counts from now, or an old backlog would be overdue at once.
-      const dueMs = runs.due.get(row);
       finishDeadlines.remove(row);
-      const clock = dueMs > appendMs && runs.waitsSince.get(row) === 0 ? 'wall' : 'log';
       finishDeadlines.begin(row, Math.max(dueMs, appendMs), clock);
     }
     const isParked = runs.hasFlag(row, Flag.PARKED);
@@ -127,18 +148,29 @@ export class RunPreparer {
     return true;
   }
 
+  /** Gives the run the message's idempotency key, unless another run has it. Returns false if the owner has expected otherwise. */
+  #takeKey(row: number, { name, current }: TaskEntry, message: taskd.RunPrepared, appendMs: number): boolean {
+    const { runs, queues, relations } = this.#state;
+    const { idempotencyKey: key, keyHolder: expected } = message;
+    if (keyHolder(this.#state, row, key) !== (expected ?? undefined)) return false;
+    if (key === '' || expected != null) return true;
+    const { app } = queues.of(row);
+    relations.keys.set(row, app.id, key);
+    // The period counts from now, so that it outlasts the preparation of the duplicates in an old backlog.
+    const periodMs = current!.idempotencyMs ?? 0;
+    return this.#state.idempotencyKeysOf(app).add(key, runs.id.get(row), appendMs, periodMs, undefined, name);
+  }
+
   /** A run without its task's labels would wait for ever for the task's budgets that count by one. True if it has dropped any. */
   #dropUnlabelledUses(row: number, policy: taskd.RunPolicy): boolean {
-    const { runs, specs, queues, observer } = this.#state;
+    const { runs, specs, queues } = this.#state;
     const spec = specs.at(runs.spec.get(row));
     const labels = fixedLabels(runs.terms.labelsOf(row), spec, []);
     const own = namesOf(ownUsesIn(runs.policyOf(row)?.uses ?? [], spec));
     const { length } = policy.uses;
     policy.uses = policy.uses.filter(({ name }) => {
       const per = queues.of(row).app.budgets.get(name!)?.per;
-      if (!per || own.includes(name!) || labelValue(labels, per) !== undefined) return true;
-      observer?.warned(row, `the run executes without the budget "${name}", because it lacks the label "${per}"`);
-      return false;
+      return !per || own.includes(name!) || labelValue(labels, per) !== undefined;
     });
     return policy.uses.length < length;
   }
@@ -252,7 +284,7 @@ export class RunPreparer {
     const waivable = spec.waivable | (bits & ~spec.inherited & (Bit.ordered | Bit.uses));
     changeSpec(this.#state, row, { ...origins, waivable, ownLabels, ownUses, passedLabels });
     runs.watches.touch(row);
-    if ((bits & policyBits) === 0) return;
+    if ((bits & (policyBits | Bit.startWithinMs)) === 0) return;
 
     const before = runs.policy.get(row);
     runs.setPolicy(row, runs.policies.internDecoded(policy));

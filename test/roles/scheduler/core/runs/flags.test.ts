@@ -15,7 +15,7 @@ const writers = {
   'part-group.ts': 'PARENT',
   'ready-queue.ts': 'ASIDE BEHIND_KEY BEHIND_VALUE TAKEN',
   'rivals.ts': 'OVERLAPPED',
-  'run-creator.ts': 'BACKFILL INVALID IS_REPLAY PART',
+  'run-creator.ts': 'BACKFILL FOLLOWS_TASK INVALID IS_REPLAY PART',
   'run-ends.ts': 'DROPPED REPLAYED',
   'run-leases.ts': 'TIMED_OUT UNBEGUN',
   'stored-stop.ts': 'FINAL_CANCEL',

@@ -1,3 +1,4 @@
+import { replayRulesDefaults, replayRulesFloor } from '../../../../../src/model/replay-rules.js';
 import { Bit } from '../../../../../src/model/setting-origins.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
@@ -29,10 +30,10 @@ t.test('a run by name gets the constants at its creation, unless it has its own'
   t.end();
 });
 
-t.test('a run by name gets nothing that would drop it, and no setting that contradicts its own', (t) => {
+t.test('a run by name gets no overlap and no delay, and no setting that contradicts its own', (t) => {
   const shard = DeclaredShard.owned();
-  const policy = { key: 'k', ordered: true, overlap: taskd.Overlap.OVERLAP_SKIP, startWithinMs: 1 };
-  shard.start({ policy, idempotencyKey: 'p:once', delayMs: 9_000 });
+  const policy = { key: 'k', ordered: true, overlap: taskd.Overlap.OVERLAP_SKIP };
+  shard.start({ policy, delayMs: 9_000 });
   const runs = [shard.submit(''), shard.submit('')];
   const parallel = shard.submit('', { policy: { key: 'k', concurrency: 3 } });
   shard.pass(100);
@@ -187,28 +188,24 @@ t.test('a worker is asked only for the settings that the run lacks', (t) => {
   t.end();
 });
 
-t.test('a run executes without a setting whose function fails on every worker, and keeps the others', (t) => {
+t.test('a run dies if a function fails on every worker, keeps its labels, and its replay is computed again', (t) => {
   const shard = DeclaredShard.owned();
-  const [first] = [shard.start(computing), shard.start(computing)];
+  const [first, second] = [shard.start(computing), shard.start(computing)];
   const [failing, invalid, saved] = ['failing', 'invalid', 'saved'].map((args) => shard.submit(args));
   const failures = [{ setting: 'key', error: 'no tenant' }];
   const labels = labelled({ a: 'b' });
+  shard.pass(3_001, [first!, second!]);
   shard.answer((args, session) => {
     if (args === 'invalid') return { key: 'k', labels: labelled({ tenant: '' }) };
     if (session !== first) return { labels, failures };
     return args === 'saved' ? { key: 'k', failures: [{ setting: 'labels', error: 'no' }] } : { refusal: 'no' };
   });
-  const links = new Map(shard.take('dispatch').map(({ run, links }) => [run, [links!.key, shard.labelsOf(run)]]));
-  t.same(links.get(failing!), ['', { a: 'b', 'taskd.no-key': 'true' }]);
-  t.same(links.get(invalid!), ['k', { 'taskd.no-labels': 'true' }]);
-  t.same(links.get(saved!), ['k', { a: 'b' }]);
-  const warnings = shard.take('warning').sort((a, b) => a.run - b.run);
-  t.match(warnings, [
-    { run: failing, text: /without the key of task "p".*no tenant/ },
-    { run: invalid, text: /without the labels of task "p".*is empty/ },
-  ]);
-  t.equal(warnings.length, 2);
-  t.same(shard.successor().labelsOf(failing!), shard.labelsOf(failing!));
+  t.same(shard.rounds(), [[saved]]);
+  t.same([shard.state(failing!), shard.labelsOf(failing!)], [RunState.DEAD, { a: 'b', 'taskd.no-key': 'true' }]);
+  t.equal(shard.state(invalid!), RunState.DEAD);
+  const replay = shard.client(encode.replay(failing!));
+  shard.answer();
+  t.match(shard.dispatch(), { run: replay, links: { key: 'failing' } });
   t.end();
 });
 
@@ -250,17 +247,18 @@ t.test('a refused run is marked until it is due, and is then prepared again', (t
   t.end();
 });
 
-t.test('a run without its labels goes without the budgets that count by one, until it has other arguments', (t) => {
+t.test('a run that only a release without labels accepts goes without the budgets that count by one', (t) => {
   const shard = DeclaredShard.owned();
   for (const [name, per] of Object.entries({ api: '', plan: 'tenant' })) {
     const value = taskd.BudgetPut.encode({ appId, name, limits: { per, concurrency: 2 } }).finish();
     shard.client({ type: taskd.RecordType.BUDGET_PUT, value });
   }
   const uses = ['api', 'plan'].map((name) => ({ name, cost: 1 }));
+  shard.start({ priority: 1 });
   shard.start({ computed: ['labels'], policy: { uses } });
   const usesOf = (run: number) => shard.core.views.run(run)!.policy!.uses!.map(({ name }) => name);
   const run = shard.submit('x');
-  shard.answer(() => ({ failures: [{ setting: 'labels', error: 'no' }] }));
+  shard.answer(() => ({ refusal: 'no' }));
   t.same([usesOf(run), shard.labelsOf(run)], [['api'], { 'taskd.no-labels': 'true', 'taskd.no-uses': 'true' }]);
   shard.fail(shard.dispatch(), true);
   const replay = shard.client({
@@ -269,6 +267,23 @@ t.test('a run without its labels goes without the budgets that count by one, unt
   });
   shard.answer();
   t.same([usesOf(replay), shard.labelsOf(replay)], [['api', 'plan'], { tenant: 'acme' }]);
+  t.end();
+});
+
+t.test('only a library that can compute an idempotency key is asked for it', (t) => {
+  const shard = DeclaredShard.owned();
+  const keyed = { computed: ['idempotencyKey'], idempotencyMs: 60_000 };
+  const twice = () => [1, 2].map(() => shard.submit('x', { followsTask: true }));
+  shard.start(keyed, { libraryRules: replayRulesFloor });
+  t.same([twice()], shard.rounds());
+  const able = shard.start(keyed, { libraryRules: replayRulesDefaults });
+  const [first, second] = twice();
+  const next = shard.successor();
+  shard.answer((args, session) => ({ idempotencyKey: session === able ? args : '' }));
+  t.same([shard.rounds(), shard.state(second!)], [[[first]], RunState.CANCELLED]);
+  next.start(keyed, { libraryRules: replayRulesDefaults });
+  next.answer((args) => ({ idempotencyKey: args }));
+  t.same(next.rounds(), [[first]], 'also after a checkpoint');
   t.end();
 });
 

@@ -1,0 +1,37 @@
+/** The caller of a map dies while it sends the items. */
+import { ErrorCode } from '../../../src/client/client.js';
+import { onStage, type Stage } from '../../roles/scheduler/policy-world.js';
+import t from '../../support/tap.js';
+
+const items = Array.from({ length: 2_001 }, (_, i) => i);
+const map = { processor: 'part', items, summary: 'sum', idempotencyKey: 'all' };
+
+/** The items go in windows of 2,000, so the last one waits for the answers to the others. */
+async function begun({ client, program, elapse }: Stage): Promise<string> {
+  const kill = program((own) => own.runs.map('a', map));
+  for (; ; await elapse(0)) {
+    const parent = await client.runs.withKey('a', 'all').catch(() => undefined);
+    if (parent === undefined) continue;
+    kill();
+    return parent.id;
+  }
+}
+
+t.test('the map ends and says so, and the same call completes it', (t) =>
+  onStage(async (stage) => {
+    const { runs } = stage.client;
+    const id = await begun(stage);
+    const done: unknown[] = [];
+    await stage.worker({ part: (item) => void done.push(item), sum: () => done.length });
+    await stage.elapse(30_000);
+    await stage.outage(1_000);
+    await stage.elapse(45_000);
+    t.equal((await runs.get(id)).state, 'SCHEDULED', 'its caller gets a whole minute after an outage');
+    t.match(await runs.result(id), { state: 'DEAD', error: /of its 2001 items have not arrived/ });
+    await t.rejects(runs.map('a', { ...map, items: items.toReversed() }), { code: ErrorCode.CONFLICT });
+    const again = await runs.map('a', map);
+    t.match(await runs.result(again.id), { value: items.length, replayOf: id });
+    t.same(await runs.map('a', map), again);
+    t.same(await stage.client.dead.list('a'), []);
+  }),
+);
