@@ -156,7 +156,11 @@ const rules: Record<string, Edit[]> = {
   ),
   'each part of a broadcast has its worker': edit('runs/run-creator', ', group.workers[index])', ')'),
   'a part of a broadcast ends if its worker is gone': edit('runs/splitter', 'this.#orphans.decide(monoMs);', ';'),
-  'an orphan is a dead letter': edit('runs/run-creator', 'end(row, RunState.DEAD,', 'end(row, RunState.REFUSED,'),
+  'an orphan is a dead letter': edit(
+    'runs/run-creator',
+    'this.#machine.ends.end(row, RunState.DEAD, offset, appendMs);\n        else',
+    'this.#machine.ends.end(row, RunState.REFUSED, offset, appendMs);\n        else',
+  ),
   'an orphan goes to its replacement': edit('runs/run-creator', '.processor, replacement);', '.processor);'),
   'a replacement has no other part': [
     ...edit('runs/orphans', '!busy.has(id)', 'true'),
@@ -170,7 +174,7 @@ const rules: Record<string, Edit[]> = {
   "a part's replay respects its parent's key": edit('runs/run-creator', 'group?.idempotencyKey ?? ', ''),
   'a replay takes over its key': edit(
     'runs/run-creator',
-    'app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax, this.#processorForKey(row));',
+    'app.idempotencyKeys?.handOver(key, id, appendMs, this.#state.idempotencyKeysMax, this.#processorForKey(dead));',
     '',
   ),
   'a repair replays the parent': edit('runs/related-runs', 'group.repairedAt = cause;', ''),

@@ -7,7 +7,6 @@ import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type DeclaredTask, type TaskContext, task, Worker } from '../../src/worker/worker.js';
 import { onStage, Peak, range, type Stage } from '../roles/scheduler/policy-world.js';
-import { MemoryLogger } from '../support/rpc-pair.js';
 import t from '../support/tap.js';
 
 const app = 'a';
@@ -315,11 +314,14 @@ t.test('wrong declarations and workers are refused by name', async (t) => {
     t.throws(() => new Worker({ servers: '127.0.0.1:1', ...options } as never), invalid(message));
 });
 
-t.test('a processor object warns of each option that it ignores', async (t) => {
+t.test('a processor object is refused with each option that it would ignore', async (t) => {
   const ignored = (x: object): unknown => {
-    const logger = new MemoryLogger();
-    new Worker({ servers: '127.0.0.1:1', app, logger, processors: { x: x as never } });
-    return logger.lines.map(({ message }) => /ignores (.*?):/.exec(message)?.[1]);
+    try {
+      new Worker({ servers: '127.0.0.1:1', app, processors: { x: x as never } });
+      return [];
+    } catch (error) {
+      return [/can't have (.*?):/.exec(String(error))?.[1]];
+    }
   };
   const [schema, run] = [z.unknown(), fail];
   t.same(ignored({ schema, run, slots: 1, retry: {}, runIn: 'process' }), ['slots, retry, runIn']);

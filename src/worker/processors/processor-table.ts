@@ -53,8 +53,10 @@ export class ProcessorTable {
       if (isTask(processor)) throw invalid(`processor "${name}" is a task: list it in the option tasks`);
       const options = ignoredOptions(processor, this.#add(name, processor));
       if (options.length === 0) continue;
-      const problem = `processor "${name}" ignores ${options.join(', ')}`;
-      logger.warn({ processor: name, options }, `${problem}: declare it with task(), and list it in the option tasks`);
+      const problem = `processor "${name}" can't have ${options.join(', ')}`;
+      throw invalid(
+        `${problem}: declare it with task() and list it in the option tasks, or rename a field of your own`,
+      );
     }
     for (const task of tasks) {
       if (this.processors.has(task.name))

@@ -883,9 +883,9 @@ class _ResultWait(ExitStack):
     def is_over(self, run: Run) -> bool:
         # A parent may show its summary's processor.
         if self._processor not in (None, run.processor) and "parts" not in run.raw:
-            error = Conflict(f"run {run.id} belongs to {run.processor!r}, so it has no result of {self._processor!r}")
-            error.code = "CONFLICT"
-            raise error
+            other = Conflict(f"run {run.id} belongs to {run.processor!r}, so it has no result of {self._processor!r}")
+            other.code = "CONFLICT"
+            raise other
         if run.duplicate_of:
             self.run_id = run.duplicate_of
             return False
