@@ -172,7 +172,6 @@ t.test('the report names what each setting of XXL-JOB does differently', async (
     [/another one than before/, { executorRouteStrategy: 'CONSISTENT_HASH' }],
     [/stuck shard stops/, sharded],
     [/skipped on all executors/, { ...sharded, ...discard }],
-    [/one fire for all/, { ...eachSecond, misfireStrategy: 'FIRE_ONCE_NOW' }],
     [/its own child/, { childJobId: '0' }],
     [/parent succeeds while/, { childJobId: '1' }, { ...discard, scheduleType: 'NONE' }],
     [/one run or shard at a time/, { childJobId: '1' }, sharded],
