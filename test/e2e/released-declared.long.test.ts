@@ -75,8 +75,8 @@ async function declaredSettings(t: Test, scene: Scene): Promise<void> {
   await apps.resume(app, { processor: 'invoice' });
   t.equal((await runOf('unprepared')).key, undefined, 'no worker has computed the key yet');
   t.has(await runOf('submitted'), { waitReason: { code: 'overlapTurn' } });
-  const duplicate = await runs.submit(app, { processor: 'invoice', idempotencyKey: 'ticket' });
-  t.has(duplicate, { isDuplicate: true, processor: 'ticket' }, 'an idempotency key keeps its task');
+  const duplicate = runs.submit(app, { processor: 'invoice', idempotencyKey: 'ticket' });
+  await t.rejects(duplicate, { message: /a run of "ticket" has/ }, 'an idempotency key keeps its task');
 
   await startWorker(app, {}, { tasks: Object.values(officeTasks(scene)) });
   await endOf(app, 'unprepared');

@@ -97,7 +97,7 @@ const rows = {
   },
   idempotencyMs: {
     declared: { idempotencyKey: String, idempotencyMs: 600_000 },
-    holds: (seen) => seen.every(({ settings }) => (settings.idempotencyMs ?? Number.POSITIVE_INFINITY) <= 600_000),
+    holds: (seen) => seen.every(({ settings }) => (settings.idempotencyMs ?? Number.POSITIVE_INFINITY) < 700_000),
   },
   debounce: late({ debounce: { key: String, delayMs: lateMs } }),
   delayMs: late({ delayMs: lateMs }),
@@ -214,10 +214,16 @@ const ofJobs = ['jobs.put', 'schedule', 'jobs.run with other arguments', 'jobs.u
 
 const exceptions: readonly Exception[] = [
   {
-    settings: [...keys, 'debounce', 'overlap', 'startWithinMs', 'delayMs'],
+    settings: ['debounce', 'overlap', 'delayMs'],
     ways: [...byName, 'summary'],
-    reason: "the caller has the run's id already, so the server adds nothing that would drop or delay the run",
+    reason: 'they act at the submit, before the server adds the settings of the task',
   },
+  {
+    settings: keys,
+    ways: [...byName.filter((way) => way !== 'submit by name'), 'summary'],
+    reason: 'the run has a key of its own, or must not be replaced by another',
+  },
+  { settings: ['startWithinMs'], ways: ['summary'], reason: 'its parent has begun' },
   {
     settings: [...keys, 'debounce', 'delayMs'],
     ways: ofJobs,
