@@ -150,6 +150,10 @@ const ofRunsAndJobs = {
     'for over an hour, its workers have had different declarations of {names|, }[ and {more} more]: stop the workers of the old release, or give each program its own jobSet and task names',
   deadRecords: 'dead records: {count}, the latest at {time}; see "taskctl dlq ls --group {group}"',
   groupStuck: "it has a lag of {lag}, and hasn't moved since {time}: check the handlers of its consumers",
+  groupHeld:
+    'it has a lag of {lag}, and all keys of a partition have waited for a failed record since {time}: see the log of its consumers',
+  groupMissed:
+    'records have expired before it read them: to continue without them, run "taskctl groups reset {group} --topic {topic} --partition {partitions} --to earliest", or remove the group',
   groupUnread:
     "it has a lag of {lag} and no consumer, and hasn't moved since {time}: start a consumer, or remove the group",
   attemptsFailed: '{failed} of {total} attempts have failed',

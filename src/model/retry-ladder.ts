@@ -8,7 +8,7 @@
  *
  * The failed record is copied to the retry topic as a new record. Once the copy is on disk, the original counts as
  * done. Later records of the original partition don't wait for the retry, so they may overtake the failed record.
- * `in-place-retries.ts` is the alternative that keeps their order.
+ * So by default, a record with a key is retried in place instead: see `in-place-retries.ts`.
  */
 import { invalid } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';

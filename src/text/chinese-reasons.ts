@@ -130,6 +130,9 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
     '一个多小时以来，它的执行器对 {names|、}[ 及另外 {more} 项] 的声明不一致：请停止旧版本的执行器，或让每个程序使用各自的 jobSet 和任务名',
   deadRecords: '有 {count} 条死信，最新一条产生于 {time}；请查看“taskctl dlq ls --group {group}”',
   groupStuck: '积压 {lag} 条，自 {time} 起没有进展：请检查消费者的处理逻辑',
+  groupHeld: '积压 {lag} 条，自 {time} 起某个分区的所有键都在等待一条失败的记录：请查看消费者的日志',
+  groupMissed:
+    '部分记录在读取前已过期：如需跳过它们继续消费，请运行 "taskctl groups reset {group} --topic {topic} --partition {partitions} --to earliest"，或删除该消费者组',
   groupUnread: '积压 {lag} 条且没有消费者，自 {time} 起没有进展：请启动消费者，或删除该消费者组',
   attemptsFailed: '{total} 次尝试中有 {failed} 次失败',
   keepsFailing: '最近的尝试全部失败',

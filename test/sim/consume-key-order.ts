@@ -11,10 +11,9 @@ interface Tenure {
 /**
  * Checks the order by key for a group that retries in place. A record is *settled* once it has succeeded or its last
  * attempt has failed.
- * - A member starts the records of a key in offset order, and skips none. It may begin at any record whose
- *   predecessors were all settled, by any member.
+ * - A member starts the records of a key in offset order, and skips only those that any member has settled.
  * - A member has at most `limit` unsettled records of a key, and starts no further one while one of them has failed.
- * - A member numbers the attempts of a record 1, 2, 3.
+ * - A member numbers the attempts of a record 1, 2, 3. It may continue the count of an earlier member.
  * - An offset is committed only after all records below it are settled.
  */
 export class KeyOrderChecks {
@@ -24,6 +23,8 @@ export class KeyOrderChecks {
   /** By partition and key: the offsets of the records that are known to be stored. */
   readonly #stored = new Map<number, Map<string, Set<number>>>();
   readonly #settled = new Set<string>();
+  /** By partition and offset: the highest attempt that has failed in any member. */
+  readonly #failed = new Map<string, number>();
   /** By partition and member, then by key. */
   readonly #tenures = new Map<string, Map<string, Tenure>>();
 
@@ -46,12 +47,13 @@ export class KeyOrderChecks {
     const { piece, partition, offset, attempt, member } = call;
     this.stored(piece, call);
     const tenure = this.#tenureOf(call);
-    const problem = attempt === 1 ? this.#firstAttemptProblem(call, tenure) : this.#retryProblem(call, tenure);
+    const isFirst = attempt === 1 || !tenure.open.has(offset);
+    const problem = isFirst ? this.#firstAttemptProblem(call, tenure) : this.#retryProblem(call, tenure);
     if (problem !== undefined) {
       const what = `${piece.id} (${partition}:${offset}, key ${piece.key}, try ${attempt})`;
       this.#fail(new Error(`${member} begins ${what} ${problem}`));
     }
-    if (attempt > 1) return;
+    if (!isFirst) return;
     tenure.latest = offset;
     tenure.open.set(offset, 0);
   }
@@ -60,12 +62,14 @@ export class KeyOrderChecks {
     if (how === 'stopped') return;
     const { partition, offset, attempt } = call;
     const { open } = this.#tenureOf(call);
+    const place = `${partition}:${offset}`;
+    if (how === 'failed') this.#failed.set(place, Math.max(attempt, this.#failed.get(place) ?? 0));
     if (how === 'failed' && attempt < this.#tries) {
       open.set(offset, attempt);
       return;
     }
     open.delete(offset);
-    this.#settled.add(`${partition}:${offset}`);
+    this.#settled.add(place);
   }
 
   committed(partition: number, end: number): void {
@@ -77,13 +81,14 @@ export class KeyOrderChecks {
     }
   }
 
-  #firstAttemptProblem({ piece, partition, offset }: Started, { latest, open }: Tenure): string | undefined {
+  #firstAttemptProblem({ piece, partition, offset, attempt }: Started, { latest, open }: Tenure): string | undefined {
+    if (attempt - 1 > (this.#failed.get(`${partition}:${offset}`) ?? 0)) return 'although fewer attempts have failed';
     if (offset <= latest) return `after the record at ${latest}`;
     for (const [other, failures] of open) if (failures > 0) return `while the failed record at ${other} is unsettled`;
     if (open.size >= this.#limit) return `while ${open.size} records of its key are unsettled`;
     for (const other of this.#stored.get(partition)!.get(piece.key)!) {
       if (other >= offset || other <= latest) continue;
-      if (latest >= 0 || !this.#settled.has(`${partition}:${other}`)) return `and skips the record at ${other}`;
+      if (!this.#settled.has(`${partition}:${other}`)) return `and skips the record at ${other}`;
     }
     return undefined;
   }

@@ -75,8 +75,10 @@ export class Consume {
     this.#failEvery = 4 + random.below(30);
     const concurrencyPerKey = retriesInPlace && random.below(3) === 0 ? 3 : 1;
     this.#ordering = retriesInPlace
-      ? { order: 'key', concurrencyPerKey, retry: { inPlace: true } }
-      : { order: random.below(4) === 0 ? 'partition' : 'key' };
+      ? concurrencyPerKey === 1 && random.below(2) === 0
+        ? { order: 'partition' }
+        : { order: 'key', concurrencyPerKey }
+      : { order: random.below(4) === 0 ? 'partition' : 'key', retry: { inPlace: false } };
     this.#everyMs = 5 * 2 ** (random.unit() * 5);
     const tries = retryDelaysMs.length + 1;
     const fail = (error: Error): void => world.fail(error);

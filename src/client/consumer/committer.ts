@@ -7,6 +7,7 @@ import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../../base/error
 import { commitPartitionsMax } from '../../base/limits.js';
 import { Deadline, type Limit } from '../../link/deadline.js';
 import type { LeaderCaller } from '../../link/group/leader-caller.js';
+import { writeOffsetNote } from '../../model/offset-note.js';
 import { fromErrorInfo } from '../../net/rpc/error-info.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { commitOffsets } from '../../net/wire/methods.js';
@@ -18,7 +19,7 @@ export interface Progress {
   readonly partition: OpenPartition;
   readonly offset: number;
   /** Text that is stored with the offset, so that the next consumer can detect a crash. See `crash-guard.ts`. */
-  readonly note?: string;
+  readonly crashes?: string;
 }
 
 export interface CommitterEvents {
@@ -40,6 +41,9 @@ export class Committer {
   readonly #memberId: string;
   readonly #events: CommitterEvents;
   readonly #clock: Clock;
+  #savingNotes: Promise<void> | undefined;
+  /** The number of commits in flight, for each partition that has any. */
+  readonly #sending = new Map<OpenPartition, number>();
   #current: { readonly ended: Promise<void>; readonly deadline: Deadline } | undefined;
 
   constructor(clock: Clock, leaders: LeaderCaller, group: string, memberId: string, events: CommitterEvents) {
@@ -83,6 +87,25 @@ export class Committer {
     if (refused !== undefined) throw refused;
   }
 
+  /**
+   * Commits changed notes, and moves no offset. For a program that commits by itself.
+   * Other commits wait meanwhile, because this one would set their offsets back if it arrived after them.
+   */
+  async saveNotes(deadlineMs: number): Promise<void> {
+    while (this.#savingNotes !== undefined) await this.#savingNotes;
+    const changed = [...this.#events.partitions()]
+      .filter((each) => each.work !== undefined && !each.isOver && !this.#sending.has(each) && hasNewNote(each))
+      .slice(0, commitPartitionsMax)
+      .map((partition) => ({
+        partition,
+        offset: partition.requestedEnd < 0 ? partition.startOffset : partition.requestedEnd,
+      }));
+    if (changed.length === 0) return;
+    const saved = this.#send(changed, deadlineMs);
+    this.#savingNotes = saved.catch(() => {}).then(() => (this.#savingNotes = undefined));
+    await saved;
+  }
+
   async #round(deadline: Deadline): Promise<void> {
     let moved: Progress[] = [];
     for (const partition of this.#events.partitions()) {
@@ -90,12 +113,13 @@ export class Committer {
       if (work === undefined || partition.isOver) continue;
       const offset = work.doneEnd;
       // A leftover crash-detection note would make the next consumer assume a crash (see `crash-guard.ts`). Normally
-      // the note is cleared when the offset advances and is committed. If no records are left to handle, the offset
-      // won't advance. In that case, commit the same offset again to clear the note.
-      const isEmpty = offset === work.fetchedEnd && partition.reader?.hasCaughtUp === true;
-      const mustClearNote = partition.note !== '' && (work.isStopped || isEmpty);
-      if (offset === partition.committedEnd && !mustClearNote) continue;
-      moved.push({ partition, offset });
+      // the note is cleared when the offset advances and is committed. If no records are left to handle, or all wait
+      // for a retry, the offset won't advance. In that case, commit the same offset again to clear the note.
+      const isAtRest = work.isAtRest && partition.reader?.hasCaughtUp === true;
+      const hasMoved = offset !== partition.committedEnd;
+      const crashes = hasMoved || work.isStopped || isAtRest ? '' : partition.crashes;
+      if (!hasMoved && !hasNewNote(partition, crashes)) continue;
+      moved.push({ partition, offset, crashes });
       if (moved.length < commitPartitionsMax) continue;
       await this.#send(moved, deadline);
       moved = [];
@@ -105,10 +129,16 @@ export class Committer {
 
   /** Sends one commit request. Resolves with an error for each refused offset. */
   async #send(moved: readonly Progress[], limit: Limit): Promise<TaskdError[]> {
-    const offsets = moved.map(({ partition: { topicId, partition }, offset, note = '' }) => {
-      return { topicId, partition, offset, metadata: note };
+    while (this.#savingNotes !== undefined) await this.#savingNotes;
+    const notes = moved.map(({ partition, crashes = '' }) => partition.noteWith(crashes));
+    const offsets = moved.map(({ partition: { topicId, partition }, offset }, i) => {
+      return { topicId, partition, offset, metadata: writeOffsetNote(notes[i]!) };
     });
-    for (const { partition, offset } of moved) partition.requestedEnd = offset;
+    for (const { partition, offset, crashes = '' } of moved) {
+      partition.requestedEnd = offset;
+      partition.crashes = crashes;
+      this.#countSending(partition, 1);
+    }
     const memberEpoch = this.#events.epoch();
     const request = { group: this.#group, memberId: this.#memberId, memberEpoch, offsets };
     let answer: taskd.CommitOffsetsResponse;
@@ -120,17 +150,19 @@ export class Committer {
       const isOurs = memberEpoch === this.#events.epoch();
       if (isOurs && isTaskdError(error, ErrorCode.UNKNOWN_MEMBER)) this.#events.unknown();
       throw error;
+    } finally {
+      for (const { partition } of moved) this.#countSending(partition, -1);
     }
     const refused = new Map<string, taskd.IErrorInfo>();
     for (const { topicId, partition, error } of answer.results) {
       if (error?.code) refused.set(`${topicId ?? 0}/${partition ?? 0}`, error);
     }
     const problems: TaskdError[] = [];
-    for (const { partition, offset, note = '' } of moved) {
+    for (const [i, { partition, offset }] of moved.entries()) {
       const problem = refused.get(`${partition.topicId}/${partition.partition}`);
       if (problem === undefined) {
         partition.committedEnd = offset;
-        partition.note = note;
+        partition.note = notes[i]!;
         continue;
       }
       partition.requestedEnd = partition.committedEnd;
@@ -140,6 +172,16 @@ export class Committer {
     }
     return problems;
   }
+
+  #countSending(partition: OpenPartition, step: number): void {
+    const count = (this.#sending.get(partition) ?? 0) + step;
+    if (count === 0) this.#sending.delete(partition);
+    else this.#sending.set(partition, count);
+  }
+}
+
+function hasNewNote(partition: OpenPartition, crashes = ''): boolean {
+  return writeOffsetNote(partition.noteWith(crashes)) !== writeOffsetNote(partition.note);
 }
 
 function unconfirmed(limitMs: number, cause: TaskdError | undefined): TaskdError {

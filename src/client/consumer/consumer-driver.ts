@@ -13,11 +13,11 @@ import { TopicProducer } from '../topics/topic-producer.js';
 import { Callbacks } from './callbacks.js';
 import type { Progress } from './committer.js';
 import type { ConsumerSettings, ConsumerState } from './consumer-options.js';
-import type { ConsumerRecord } from './consumer-record.js';
+import { ConsumerRecord } from './consumer-record.js';
 import { Consumption } from './consumption.js';
 import { GroupSource } from './group-source.js';
 import { GrouplessSource } from './groupless-source.js';
-import { HandlerRunner, type RunnerEvents } from './handler-runner.js';
+import { HandlerRunner, type RunnerEvents, type RunnerOptions } from './handler-runner.js';
 import { InPlaceRetries } from './in-place-retries.js';
 import type { OpenPartition } from './open-partition.js';
 import type { ConsumerParts, PartitionSource } from './partition-source.js';
@@ -47,17 +47,44 @@ export class ConsumerDriver {
     this.#producer = settings.hasRetries ? new TopicProducer(network) : undefined;
     this.#leaders = new LeaderCaller(network);
     this.#callbacks = new Callbacks(network.runtime, settings, retryTopics, () => this.#state === 'running');
-    this.queue = new WorkQueue({ order, concurrency, concurrencyPerKey, batchRecords: batches ? batchRecords : 1 });
-    this.runner = this.#createRunner(network, settings, batches, call);
-    this.consumption = new Consumption(network, this.#leaders, this.queue, this.runner, settings, retryTopics, {
-      progress: () => this.#source.progressed?.(),
-      gone: (partition) => this.#source.gone?.(partition),
-      stopped: (partition, error) => {
-        this.#callbacks.trouble(error, partition);
-        this.#source.stopped?.(error);
-      },
-      trouble: (error, partition) => this.#callbacks.trouble(error, partition),
+    this.queue = new WorkQueue({
+      keyOf: ConsumerRecord.keyOf,
+      order,
+      concurrency,
+      concurrencyPerKey,
+      batchRecords: batches ? batchRecords : 1,
     });
+    const retries = this.#producer && new RetryTopics(network, this.#producer, settings.group, settings.retryDelaysMs);
+    const held = (): void => this.#source.held?.();
+    const inPlace =
+      retries !== undefined && settings.retriesInPlace !== 'none'
+        ? new InPlaceRetries(network.runtime.clock, this.queue, retries, settings, {
+            due: () => this.runner.plan(),
+            failed: held,
+          })
+        : undefined;
+    const { handlerTimeoutMs } = settings;
+    this.runner = this.#createRunner(network, retries, { handlerTimeoutMs, inPlace, batches }, call);
+    this.consumption = new Consumption(
+      network,
+      this.#leaders,
+      this.queue,
+      this.runner,
+      inPlace,
+      settings,
+      retryTopics,
+      {
+        held,
+        failed: (error) => this.#fail(error),
+        progress: () => this.#source.progressed?.(),
+        gone: (partition) => this.#source.gone?.(partition),
+        stopped: (partition, error) => {
+          this.#callbacks.trouble(error, partition);
+          this.#source.stopped?.(error);
+        },
+        trouble: (error, partition) => this.#callbacks.trouble(error, partition),
+      },
+    );
     const parts: ConsumerParts = {
       network,
       settings,
@@ -113,16 +140,10 @@ export class ConsumerDriver {
 
   #createRunner(
     network: BrokerNetwork,
-    settings: ConsumerSettings,
-    batches: boolean,
+    retries: RetryTopics | undefined,
+    options: RunnerOptions,
     call: RunnerEvents['call'],
   ): HandlerRunner {
-    const { group, retryDelaysMs, handlerTimeoutMs } = settings;
-    const retries = this.#producer && new RetryTopics(network, this.#producer, group, retryDelaysMs);
-    const inPlace =
-      retries !== undefined && settings.retriesInPlace
-        ? new InPlaceRetries(network.runtime.clock, this.queue, retries, group, () => this.runner.plan())
-        : undefined;
     const events: RunnerEvents = {
       call: (handling) => {
         if (handling.records[0]!.failure !== undefined) this.consumption.delivering(handling);
@@ -131,9 +152,7 @@ export class ConsumerDriver {
       mayStart: (nowMs) => this.#source.mayStart(nowMs),
       finished: (work) => this.consumption.finished(work),
       storeFailed:
-        retries &&
-        (async (record, reason, verdict) =>
-          void (await retries.storeFailed(record, reason, inPlace ? 'dead' : verdict))),
+        retries && (async (record, reason, verdict) => void (await retries.storeFailed(record, reason, verdict))),
       isLastAttempt: async ({ topic, attempt }) =>
         (await retries!.delayAfter({ topic, attempts: attempt })) === undefined,
       failed: (thrown) => this.#fail(thrown),
@@ -142,7 +161,7 @@ export class ConsumerDriver {
         this.#callbacks.trouble(new TaskdError(ErrorCode.INTERNAL, `${where}: ${message}`, { cause }), record);
       },
     };
-    return new HandlerRunner(network.runtime, this.queue, events, { handlerTimeoutMs, inPlace, batches });
+    return new HandlerRunner(network.runtime, this.queue, events, options);
   }
 
   #fail(error: unknown): void {

@@ -88,8 +88,8 @@ export interface ConsumerOptions {
   /** Maximum number of handlers that run at the same time. Default 16. */
   readonly concurrency?: number;
   /**
-   * With `order: 'key'`: how many records of one key are handled at the same time. They start in order. With
-   * `retry.inPlace`, a failure lets the running ones finish, and starts no further one. Default 1.
+   * With `order: 'key'`: how many records of one key are handled at the same time. They start in order. A failure that
+   * is retried in place lets the running ones finish, and starts no further one. Default 1.
    */
   readonly concurrencyPerKey?: number;
   /** Maximum number of records in one call of a `runBatch` handler. Default 500. */
@@ -114,16 +114,18 @@ export interface ConsumerOptions {
    * - By default, the topic's `retryDelaysMs` sets the retries: for example, three delays give three retries. If the
    *   last attempt fails too, the record becomes a dead letter.
    * - `{ delaysMs }` uses these delays instead of the topic's.
-   * - `{ inPlace: true }` keeps the record in memory between its attempts. Later records with the same key wait until
-   *   the failed record has succeeded or become a dead letter. Needs `order: 'key'`. The count of attempts starts again
-   *   when the partition moves or the consumer restarts; neither waits for the retry. A record without a key blocks no
-   *   other record.
+   * - A record with a key is retried _in place_: it stays in the consumer's memory, and later records with its key wait
+   *   until it has succeeded or become a dead letter. A record without a key waits in a retry topic.
+   * - `{ inPlace: false }` sends all records through the retry topic, so later records overtake a failed one.
+   *   `{ inPlace: true }` sends none through it. A record without a key blocks no other record.
    * - `false` disables retries, so `run()` rejects with the error. Consumers without a group never retry.
    */
   readonly retry?: false | { readonly delaysMs?: readonly number[]; readonly inPlace?: boolean };
   /**
    * What to do if the log has no record at the next offset, for example because retention deleted it: continue with the
-   * earliest or the latest record, or stop reading the partition ('error'). Default 'earliest'.
+   * earliest or the latest record, or stop reading the partition ('error'). By default, if a group's unread records have
+   * expired, `run` rejects with OFFSET_OUT_OF_RANGE until you reset the group. In all other cases, the default is
+   * 'earliest'.
    */
   readonly outOfRange?: 'earliest' | 'latest' | 'error';
   /** How long `close` waits for running handlers. After 80 % of this time their signals are aborted. Default 30 s. */
@@ -191,6 +193,7 @@ const consumerOptions: OptionNames<ConsumerOptions> = {
 };
 const consumerRemedies = { topic: "write topics: ['orders']", groupId: 'did you mean group?' };
 
+type Policy = NonNullable<ConsumerOptions['outOfRange']>;
 type Callbacks = Pick<ConsumerOptions, 'onAssigned' | 'onRevoked' | 'onLost' | 'onDataLoss' | 'onTrouble'>;
 
 /** The validated options, with defaults applied. */
@@ -214,9 +217,9 @@ export interface ConsumerSettings {
   readonly commitIntervalMs: number;
   readonly handlerTimeoutMs: number;
   readonly hasRetries: boolean;
-  readonly retriesInPlace: boolean;
+  readonly retriesInPlace: 'all' | 'keyed' | 'none';
   readonly retryDelaysMs: readonly number[] | undefined;
-  readonly outOfRange: 'earliest' | 'latest' | 'error';
+  readonly outOfRange: Policy | undefined;
   readonly closeTimeoutMs: number;
   readonly callbacks: Callbacks;
 }
@@ -264,8 +267,8 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   if (retry) checkOptions(retry, 'retry', { delaysMs: true, inPlace: true });
   const inPlace = retry ? retry.inPlace : undefined;
   checkBoolean(inPlace, 'retry.inPlace');
-  if (options.order !== 'key' && (inPlace === true || options.concurrencyPerKey !== undefined)) {
-    throw invalid(`${inPlace === true ? 'retry.inPlace' : 'concurrencyPerKey'} requires order: 'key'`);
+  if (options.order !== 'key' && options.concurrencyPerKey !== undefined) {
+    throw invalid("concurrencyPerKey requires order: 'key'");
   }
   const delays = retry ? retry.delaysMs : undefined;
   if (delays !== undefined) {
@@ -274,6 +277,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     }
     for (const delay of delays) integerIn(delay, 'an entry of retry.delaysMs', 0, yearMs);
   }
+  const outOfRange = options.outOfRange ?? undefined;
   const count = (name: keyof ConsumerOptions, fallback: number, min: number, max: number): number =>
     integerIn(options[name] ?? fallback, name, min, max);
   return {
@@ -296,9 +300,10 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
     commitIntervalMs: count('commitIntervalMs', 1_000, 10, hourMs),
     handlerTimeoutMs: count('handlerTimeoutMs', 0, 0, dayMs),
     hasRetries,
-    retriesInPlace: inPlace === true,
+    retriesInPlace: inPlace == null ? 'keyed' : inPlace ? 'all' : 'none',
     retryDelaysMs: delays,
-    outOfRange: oneOf(options.outOfRange ?? 'earliest', 'outOfRange', ['earliest', 'latest', 'error']),
+    outOfRange:
+      outOfRange === undefined ? undefined : oneOf<Policy>(outOfRange, 'outOfRange', ['earliest', 'latest', 'error']),
     closeTimeoutMs: count('closeTimeoutMs', 30_000, 0, hourMs),
     callbacks: options,
   };

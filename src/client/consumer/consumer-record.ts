@@ -69,6 +69,11 @@ export class ConsumerRecord {
     return new ConsumerRecord(this.#stored);
   }
 
+  /** The key as it was read, with one character for each byte. @internal */
+  static keyOf(record: ConsumerRecord): string | undefined {
+    return record.#stored.key?.toString('latin1');
+  }
+
   /** Returns a copy of this record for the next attempt, with `failure` as its failure history. @internal */
   after(failure: Failure): ConsumerRecord {
     return new ConsumerRecord({ ...this.#stored, failure });

@@ -55,7 +55,7 @@ export interface PartitionStats extends TopicPartition {
   readonly isPaused: boolean;
   /** True while reading waits, because the partition has reached its limit of records or bytes in memory. */
   readonly isFull: boolean;
-  /** With `retry: { inPlace: true }`: the failed records that hold up later records with the same key, oldest first. */
+  /** The failed records that hold up later records with the same key, oldest first. */
   readonly blocking: readonly BlockingRecord[];
   /** Why the consumer has stopped reading the partition; undefined while it reads. */
   readonly problem: Error | undefined;
@@ -115,9 +115,6 @@ export class Consumer {
   async runBatch(handler: BatchHandler, misplaced?: never): Promise<void> {
     checkNotMisplaced(misplaced, 'runBatch', 'one', optionsRemedy);
     if (!isCallable(handler)) throw notAHandler('runBatch', handler, 'records');
-    if (this.#settings.retriesInPlace) {
-      throw invalid("runBatch can't retry in place, because a batch may hold several records of one key: use run");
-    }
     // Pass a copy, because the program may change the array.
     return this.#run('batch', (handling) =>
       allOf(inScope(handling.scope, () => handler([...handling.records], copyable(new BatchHandlerContext(handling))))),
@@ -193,8 +190,11 @@ export class Consumer {
    * In a handler, `commit()` doesn't include the handler's own record, and with `autoCommit: false` neither does
    * `close`.
    *
-   * A retried record shows its original offset. Committing that offset plus 1 never moves the group back, and commits
-   * the retry itself if the retries before it have ended. The consumer remembers its last 20,000 retries for this.
+   * A commit stops at a record that waits for its retry in place, or behind such a record. The first commit after these
+   * records adds the rest.
+   *
+   * A record from a retry topic shows its original offset. Committing that offset plus 1 never moves the group back, and
+   * commits the retry itself if the retries before it have ended. The consumer remembers its last 20,000 retries for this.
    */
   async commit(offsets?: readonly PartitionOffset[]): Promise<void> {
     if (this.#settings.group === '')

@@ -19,6 +19,7 @@ import type { ConsumerRecord } from './consumer-record.js';
 import { FormerOffsets } from './former-offsets.js';
 import type { AbortCause, Handling } from './handler-context.js';
 import type { HandlerRunner } from './handler-runner.js';
+import type { InPlaceRetries } from './in-place-retries.js';
 import type { OpenPartition, TopicPartition } from './open-partition.js';
 import { PartitionReader } from './partition-reader.js';
 import { offsetOf } from './positions.js';
@@ -28,6 +29,10 @@ import { aheadMax, type PartitionWork, type WorkQueue } from './work-queue.js';
 export interface ConsumptionEvents {
   /** Called when records have been handled, or a reader has reached the end of its partition. */
   progress(): void;
+  /** A failed record has stalled a partition. */
+  held(): void;
+  /** The consumer can't continue. */
+  failed(error: unknown): void;
   /** Reading the partition has stopped permanently. */
   stopped(partition: OpenPartition, error: TaskdError): void;
   /** The partition and its topic no longer exist. Reading has ended. */
@@ -49,6 +54,7 @@ export class Consumption {
   readonly #leaders: LeaderCaller;
   readonly #queue: WorkQueue<ConsumerRecord>;
   readonly #runner: HandlerRunner;
+  readonly #inPlace: InPlaceRetries | undefined;
   readonly #settings: ConsumerSettings;
   /** Maps the name of each retry topic to the name of its original topic. */
   readonly #retryTopics: ReadonlyMap<string, string>;
@@ -67,6 +73,7 @@ export class Consumption {
     leaders: LeaderCaller,
     queue: WorkQueue<ConsumerRecord>,
     runner: HandlerRunner,
+    inPlace: InPlaceRetries | undefined,
     settings: ConsumerSettings,
     retryTopics: ReadonlyMap<string, string>,
     events: ConsumptionEvents,
@@ -75,6 +82,7 @@ export class Consumption {
     this.#leaders = leaders;
     this.#queue = queue;
     this.#runner = runner;
+    this.#inPlace = inPlace;
     this.#settings = settings;
     this.#retryTopics = retryTopics;
     this.#events = events;
@@ -84,7 +92,12 @@ export class Consumption {
     const { topicId, topic, partition: number } = partition;
     const { group, prefetchBytes } = this.#settings;
     const work = this.#queue.open(topicId, number, offset);
+    // After a truncation, the saved retries are about other records.
+    const ledger = this.#inPlace?.open(work, partition.work === undefined ? partition.note.retries : '');
     partition.work = work;
+    partition.ledger = ledger;
+    partition.startOffset = offset;
+    partition.deferredEnd = -1;
     this.#byWork.set(work, partition);
     if (partition.isPaused) this.#queue.pause(work, true);
     const origin = this.#retryTopics.get(topic);
@@ -108,7 +121,9 @@ export class Consumption {
       {
         topic: origin ?? topic,
         retryOf: origin === undefined ? undefined : group,
-        copiesRecords: this.#settings.retriesInPlace,
+        ledger,
+        // An examination must begin with the partition's first record.
+        resume: (task, saved) => void this.#inPlace!.resume(task, saved, partition.isSuspect),
         bytesMax: () => Math.max(leastShareBytes, Math.floor(prefetchBytes / Math.max(1, this.partitions.size))),
       },
     );
@@ -126,6 +141,7 @@ export class Consumption {
     if (partition === undefined) return;
     partition.reader?.balance();
     this.#checkStall(partition, work);
+    this.#failIfExpired(partition);
     if (partition.idle !== undefined && this.#queue.isIdle(work)) partition.idle();
     this.#events.progress();
   }
@@ -205,12 +221,18 @@ export class Consumption {
     if (work.blocking.size === 0 || work.isStopped || partition.reader?.isFull !== true) return;
     if (work.runningCount > 0 || work.ready.length > 0) return;
     const task = stallingRecord(work);
-    if (task.offset === partition.stallReportedAt) return;
-    partition.stallReportedAt = task.offset;
+    if (task === partition.stalledBy) return;
+    partition.stalledBy = task;
+    this.#events.held();
     const limit = isFullByCount(work) ? `${aheadMax} uncommitted records` : 'its share of prefetchBytes';
     const remedy = 'reading continues when that record succeeds or becomes a dead letter';
     const message = `${partition.name} has reached ${limit}, so all its keys wait for ${describeBlocking(task)}; ${remedy}`;
     this.#events.trouble(new TaskdError(ErrorCode.BUSY, message), partition);
+  }
+
+  /** Waits for the queued records, because they have expired too: only this consumer can still handle them. */
+  #failIfExpired({ hasExpired, work, problem }: OpenPartition): void {
+    if (hasExpired && work!.tasks.length === 0) this.#events.failed(problem);
   }
 
   /** Limits the rate for the whole consumer, because the fetches of all partitions can fail at the same time. */
@@ -224,7 +246,16 @@ export class Consumption {
   }
 
   async #outOfRange(partition: OpenPartition, at: number, logStart: number, error: TaskdError): Promise<void> {
-    const policy = this.#retryTopics.has(partition.topic) ? 'earliest' : this.#settings.outOfRange;
+    const { group, outOfRange } = this.#settings;
+    const hasBegun = !partition.isNew || at > partition.startOffset;
+    if (outOfRange === undefined && group !== '' && at < logStart && hasBegun) {
+      partition.problem = expired(group, partition, at, logStart);
+      partition.hasExpired = true;
+      this.#events.trouble(partition.problem, partition);
+      this.#failIfExpired(partition);
+      return;
+    }
+    const policy = this.#retryTopics.has(partition.topic) ? 'earliest' : (outOfRange ?? 'earliest');
     if (policy === 'error') {
       this.#stop(partition, error, 'reset the group with "taskctl groups reset", or set outOfRange');
       return;
@@ -299,4 +330,14 @@ export class Consumption {
     partition.problem = new TaskdError(code, message, { cause });
     this.#events.stopped(partition, partition.problem as TaskdError);
   }
+}
+
+function expired(group: string, { name, topic, partition }: OpenPartition, from: number, to: number): TaskdError {
+  const what = `records of ${name} have expired before the group ${group} read them (offsets ${from} to ${to - 1})`;
+  const reset = `taskctl groups reset ${group} --topic ${topic} --partition ${partition} --to earliest`;
+  const remedy = `to continue without them, stop the group's consumers and run "${reset}", or set outOfRange: 'earliest'`;
+  return new TaskdError(
+    ErrorCode.OFFSET_OUT_OF_RANGE,
+    `${what}: ${remedy}; "taskctl problems" names all such partitions`,
+  );
 }

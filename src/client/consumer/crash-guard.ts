@@ -13,7 +13,7 @@
  * handled (see `examination.ts`). Before each record, the note "alone N" is committed; N counts the attempts with this
  * record. After `aloneMax` crashes, the record becomes a dead letter.
  *
- * Special case: an examined record A is slow, or fails and is to be retried in place (`retry.inPlace`). The examination
+ * Special case: an examined record A is slow, or fails and is to be retried in place. The examination
  * then ends, but the partition's later records wait until A is done and committed.
  *
  * Without that wait, a later record B that crashes the process would never be found. The committed offset can't pass A
@@ -78,7 +78,7 @@ export class CrashGuard implements Examined {
   async taken(all: readonly Taken[], deadlineMs: number): Promise<void> {
     const notes = all.map(({ partition, offset, note }) => {
       const { began, alone } = parse(note);
-      return { partition, offset, note: alone > 0 ? note : `began ${Math.min(countMax, began + 1)}` };
+      return { partition, offset, crashes: alone > 0 ? note : `began ${Math.min(countMax, began + 1)}` };
     });
     // A start offset beyond the end can't be committed. The partition's reader applies `outOfRange` to it.
     if (notes.length > 0) await this.#committer.commitExactly(notes, deadlineMs, ErrorCode.OFFSET_OUT_OF_RANGE);
@@ -91,6 +91,7 @@ export class CrashGuard implements Examined {
   opened({ partition, offset, note }: Taken): void {
     const { began, alone } = parse(note);
     if (began < beganMax && alone === 0) return;
+    partition.isSuspect = true;
     // Read `partition.work` only once, because it is replaced if the log is truncated.
     const work = partition.work!;
     this.#examination.add({
@@ -134,8 +135,8 @@ export class CrashGuard implements Examined {
     if (alone >= aloneMax) {
       this.#runner.giveUp(work, `the process ended ${alone} times while handling this record`);
     } else {
-      const note = `alone ${alone + 1}`;
-      await this.#committer.commitExactly([{ partition, offset: work.doneEnd, note }], examinationMs);
+      const crashes = `alone ${alone + 1}`;
+      await this.#committer.commitExactly([{ partition, offset: work.doneEnd, crashes }], examinationMs);
       this.#runner.startOne(work);
     }
     const endMs = this.#clock.monotonicMs() + examinationMs;
@@ -145,8 +146,8 @@ export class CrashGuard implements Examined {
       if (!work.isStopped) void this.#holdBehind(partition, work.tasks.first!);
       // This record is slow or waits for a retry, so let other records start. Replace the "alone" note first, so that
       // this record isn't blamed if a different record crashes the process.
-      const note = `began ${beganMax}`;
-      await this.#committer.commitExactly([{ partition, offset: work.doneEnd, note }], examinationMs);
+      const crashes = `began ${beganMax}`;
+      await this.#committer.commitExactly([{ partition, offset: work.doneEnd, crashes }], examinationMs);
       return false;
     }
     await this.#committer.commit(examinationMs);

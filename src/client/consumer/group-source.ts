@@ -20,6 +20,7 @@ import { ErrorCode, type TaskdError } from '../../base/errors.js';
 import { commitPartitionsMax } from '../../base/limits.js';
 import { GroupSession, type SessionEvents } from '../../link/group/group-session.js';
 import { byTopic, type Holding, MemberCore } from '../../link/group/member-core.js';
+import { readOffsetNote } from '../../model/offset-note.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { describeTopics, fetchOffsets } from '../../net/wire/methods.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
@@ -34,6 +35,8 @@ import { offsetOf, positionsMs, StartPosition } from './positions.js';
 const againMs = 500;
 /** Minimum time allowed for a final commit or for leaving the group, even if the deadline has passed. */
 const commitLeastMs = 500;
+/** A failure is saved at once, but at most this often. */
+const savePauseMs = 200;
 
 /** @internal */
 export class GroupSource implements PartitionSource {
@@ -45,6 +48,9 @@ export class GroupSource implements PartitionSource {
   readonly #committer: Committer;
   readonly #crashGuard: CrashGuard | undefined;
   #commitTimer: Timer | undefined;
+  #isSaving = false;
+  /** True if `held` was called after the last commit that it has started. */
+  #hasUnsaved = false;
   /** Called during shutdown, once the member holds no more partitions. */
   #allGone: (() => void) | undefined;
 
@@ -93,7 +99,7 @@ export class GroupSource implements PartitionSource {
   start(): void {
     this.#session.start();
     this.#lookUpTopics().catch(() => {});
-    if (this.#parts.settings.autoCommit) this.#planCommit();
+    this.#planCommit();
   }
 
   mayStart(nowMs: number): boolean {
@@ -104,7 +110,12 @@ export class GroupSource implements PartitionSource {
     const { releaseTimeoutMs } = this.#parts.settings;
     for (const { partition, offset } of offsets ?? []) this.#parts.consumption.formerOffsets.check(partition, offset);
     if (offsets === undefined) await this.#committer.commit(releaseTimeoutMs);
-    else if (offsets.length > 0) await this.#committer.commitExactly(offsets, releaseTimeoutMs);
+    else if (offsets.length > 0) await this.#committer.commitExactly(offsets.map(upToHeld), releaseTimeoutMs);
+  }
+
+  held(): void {
+    this.#hasUnsaved = true;
+    if (!this.#isSaving) void this.#saveHeld();
   }
 
   /** Releases all partitions, and leaves the group. */
@@ -130,11 +141,32 @@ export class GroupSource implements PartitionSource {
   #planCommit(): void {
     this.#commitTimer = this.#clock.timer(this.#parts.settings.commitIntervalMs, () => {
       if (this.#parts.state() !== 'running') return;
-      this.#committer.commit(this.#parts.settings.commitIntervalMs * 10).catch((error: unknown) => {
-        this.#parts.callbacks.trouble(error as Error);
-      });
+      void this.#commitRegularly();
       this.#planCommit();
     });
+  }
+
+  /** Without `autoCommit`, commits only the notes. */
+  #commitAutomatically(deadlineMs: number): Promise<void> {
+    return this.#parts.settings.autoCommit ? this.#committer.commit(deadlineMs) : this.#committer.saveNotes(deadlineMs);
+  }
+
+  async #commitRegularly(): Promise<void> {
+    try {
+      await this.#commitAutomatically(this.#parts.settings.commitIntervalMs * 10);
+    } catch (error) {
+      this.#parts.callbacks.trouble(error as Error);
+    }
+  }
+
+  async #saveHeld(): Promise<void> {
+    this.#isSaving = true;
+    while (this.#hasUnsaved && this.#parts.state() === 'running') {
+      this.#hasUnsaved = false;
+      await this.#commitRegularly();
+      await elapse(this.#clock, savePauseMs);
+    }
+    this.#isSaving = false;
   }
 
   // ---- taking partitions
@@ -225,7 +257,7 @@ export class GroupSource implements PartitionSource {
     }
   }
 
-  /** Returns the committed offset of each partition, or else that of the option `from`. Sets `committedEnd`. */
+  /** Returns the committed offset of each partition, or else that of the option `from`. Notes what is committed. */
   async #startOffsets(partitions: readonly OpenPartition[]): Promise<Taken[]> {
     const { leaders, settings } = this.#parts;
     const { group, topics } = settings;
@@ -245,7 +277,9 @@ export class GroupSource implements PartitionSource {
         const from = isRetryTopic ? 'earliest' : await this.#from.in(partition, subscribedMs.get(partition.topic));
         const offset = stored?.offset ?? (await offsetOf(leaders, partition, from, positionsMs));
         partition.committedEnd = stored?.offset ?? -1;
-        return { partition, offset, note: stored?.metadata ?? '' };
+        partition.isNew ||= stored === undefined;
+        partition.note = readOffsetNote(stored?.metadata ?? '');
+        return { partition, offset, note: partition.note.crashes };
       }),
     );
   }
@@ -286,11 +320,10 @@ export class GroupSource implements PartitionSource {
 
   /** Commits the progress. Retries a failed commit until `endMs`. */
   async #commitUntil(endMs: number, holding: Holding<OpenPartition>): Promise<void> {
-    if (!this.#parts.settings.autoCommit) return;
     const clock = this.#clock;
     do {
       try {
-        await this.#committer.commit(Math.max(commitLeastMs, endMs - clock.monotonicMs()));
+        await this.#commitAutomatically(Math.max(commitLeastMs, endMs - clock.monotonicMs()));
         return;
       } catch (error) {
         this.#parts.callbacks.trouble(error as Error, holding.work);
@@ -329,6 +362,14 @@ export class GroupSource implements PartitionSource {
     this.#session.perform();
     if (this.#core.heldCount > 0) await gone;
   }
+}
+
+/** Keeps a program's commit from passing a record that a failure holds back, and remembers the rest for later. */
+function upToHeld({ partition, offset }: Progress): Progress {
+  const wanted = Math.max(offset, partition.deferredEnd);
+  const allowed = Math.min(wanted, partition.work?.heldOffset(offset) ?? wanted);
+  partition.deferredEnd = allowed < wanted ? wanted : -1;
+  return { partition, offset: allowed };
 }
 
 /** True while the partition belongs to this member and is not being released. */

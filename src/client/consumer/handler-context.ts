@@ -53,7 +53,8 @@ export interface BatchContext {
   readonly signal: AbortSignal;
   /**
    * Retries one record of the batch later. When the handler returns, all records that were not passed to `retry` or
-   * `deadLetter` count as processed.
+   * `deadLetter` count as processed. The exception are later records with the key of a record that is retried in place:
+   * they are delivered again after it.
    */
   retry(record: ConsumerRecord, reason?: unknown): void;
   /** Makes one record of the batch a dead letter without further attempts. */
@@ -123,6 +124,10 @@ export class Handling {
   /** True if the handler has seen the abort of its signal. */
   get hasNoticedAbort(): boolean {
     return wasNoticed(this.#controller?.signal);
+  }
+
+  taskOf(record: ConsumerRecord): Task<ConsumerRecord> {
+    return this.tasks[this.records.indexOf(record)]!;
   }
 
   abort(cause: AbortCause): void {

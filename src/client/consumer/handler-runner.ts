@@ -3,7 +3,7 @@
  * ```
  *   called ── returns ─────────────────────────────► done
  *     │ ├──── throws, or asks for a retry ► moving ► done, once the record is stored in a retry or dead-letter topic
- *     │ │                                    └─────► parked, if it is retried in place (`in-place-retries.ts`)
+ *     │ │                                    └─────► delayed, if it is retried in place (`in-place-retries.ts`)
  *     │ ├──── a batch throws at a record's last attempt ► that record is called again, alone
  *     │ └──── time limit ──► signal aborted ── 10 s ──► as if it had thrown; the handler is no longer waited for
  *     └─ partition revoked or lost, or closing ──► signal aborted; if it stops early, the record is delivered again
@@ -24,12 +24,12 @@ import type { ConsumerRecord } from './consumer-record.js';
 import { type AbortCause, Handling, HandlingStopped, type Ruling } from './handler-context.js';
 import type { InPlaceRetries, NextAttempt } from './in-place-retries.js';
 import type { FailureAction } from './retry-topics.js';
-import type { PartitionWork, Task, WorkQueue } from './work-queue.js';
+import type { Again, PartitionWork, Task, WorkQueue } from './work-queue.js';
 
 export interface RunnerOptions {
   /** Time limit for one handler call, or 0 for no limit. */
   readonly handlerTimeoutMs: number;
-  /** Set if failed records are retried in place. Each handler call then has one record. */
+  /** Set if failed records are retried in place. */
   readonly inPlace: InPlaceRetries | undefined;
   /** True if the handler gets batches. */
   readonly batches: boolean;
@@ -291,7 +291,7 @@ export class HandlerRunner {
    */
   #move(handling: Handling, moves: readonly [ConsumerRecord, Ruling][], thrown?: unknown): void {
     this.failedTotal += moves.length;
-    if (this.#inPlace !== undefined) this.#queue.block(handling.tasks[0]!);
+    for (const [record] of moves) if (this.#inPlace?.covers(record)) this.#queue.block(handling.taskOf(record));
     const { storeFailed } = this.#events;
     if (storeFailed !== undefined) {
       this.#logFailure(...moves[0]!);
@@ -325,26 +325,32 @@ export class HandlerRunner {
   ): Promise<void> {
     const { work } = handling.tasks[0]!;
     const backoff = new Backoff(this.#runtime.random, moveBackoffFirstMs, moveBackoffMaxMs);
-    const again = new Set<Task<ConsumerRecord>>();
+    const again = new Map<Task<ConsumerRecord>, Again<ConsumerRecord>>();
+    const delayed = new Map<Task<ConsumerRecord>, NextAttempt>();
+    const stored = new Set<Task<ConsumerRecord>>();
     for (const [record, { verdict, reason, isShared }] of moves) {
-      for (;;) {
-        if (work.isDropped) {
+      const task = handling.taskOf(record);
+      const inPlace = this.#inPlace?.covers(record) ? this.#inPlace : undefined;
+      for (let isFirstTry = true; ; isFirstTry = false) {
+        // A retry in place is counted even then, so that the last commit can save it.
+        if (work.isDropped && (inPlace === undefined || !isFirstTry)) {
           this.#finish(handling, 'dropped');
           return;
         }
         try {
           if (isShared && (await this.#events.isLastAttempt(record.asStored()))) {
-            again.add(handling.tasks[handling.records.indexOf(record)]!);
+            again.set(task, { record: record.asStored(), isAlone: true });
             break;
           }
-          if (this.#inPlace !== undefined && verdict === 'retry') {
-            const next = await this.#inPlace.nextAttempt(record, reason);
-            if (next !== undefined) {
-              this.#park(handling, this.#inPlace, next);
-              return;
-            }
+          const next = verdict === 'retry' ? await inPlace?.nextAttempt(record, reason) : undefined;
+          if (next !== undefined) {
+            again.set(task, { record: next.record, isDelayed: true });
+            delayed.set(task, next);
+            break;
           }
-          await storeFailed(record.asStored(), reason, verdict);
+          if (work.isDropped) continue;
+          await storeFailed(record.asStored(), reason, inPlace ? 'dead' : verdict);
+          stored.add(task);
           break;
         } catch (error) {
           const problem = isTaskdError(error) ? error.message : String(error);
@@ -354,32 +360,21 @@ export class HandlerRunner {
         }
       }
     }
-    this.#finish(handling, 'done', again);
+    this.handledTotal += this.#queue.putBack(handling.tasks, again, stored);
+    if (delayed.size > 0) this.#inPlace!.delay(delayed);
+    this.#ended(handling);
   }
 
-  #park(handling: Handling, inPlace: InPlaceRetries, next: NextAttempt): void {
-    const task = handling.tasks[0]!;
-    if (task.work.isStopped) {
-      // The partition is being released, so don't wait for the retry. The partition's next consumer will read this
-      // record again.
-      this.#queue.drop(task.work);
-      this.#finish(handling, 'dropped');
-      return;
-    }
-    this.#running.delete(handling);
-    inPlace.park(task, next);
-    this.#events.finished(task.work);
-    this.plan();
-  }
-
-  /** `again` has the records of a batch that are not done, because they are to be handled alone. */
-  #finish(handling: Handling, outcome: 'done' | 'dropped', again?: ReadonlySet<Task<ConsumerRecord>>): void {
+  #finish(handling: Handling, outcome: 'done' | 'dropped'): void {
     const { tasks } = handling;
+    if (outcome === 'done') this.handledTotal += tasks.length;
+    this.#queue.finished(tasks, outcome === 'done');
+    this.#ended(handling);
+  }
+
+  #ended(handling: Handling): void {
     this.#running.delete(handling);
-    if (outcome === 'done') this.handledTotal += tasks.length - (again?.size ?? 0);
-    if (again?.size) this.#queue.separate(tasks, again);
-    else this.#queue.finished(tasks, outcome === 'done');
-    this.#events.finished(tasks[0]!.work);
+    this.#events.finished(handling.tasks[0]!.work);
     this.plan();
   }
 

@@ -1,7 +1,9 @@
 import type { Holding } from '../../link/group/member-core.js';
+import { type Hold, noNote, type OffsetNote } from '../../model/offset-note.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import type { PartitionReader } from './partition-reader.js';
-import type { PartitionWork } from './work-queue.js';
+import type { RetryLedger } from './retry-ledger.js';
+import type { PartitionWork, Task } from './work-queue.js';
 
 /** A partition of a topic. */
 export interface TopicPartition {
@@ -26,15 +28,26 @@ export class OpenPartition implements TopicPartition {
   committedEnd = -1;
   /** The offset of the last commit that was sent, which may not be stored yet; -1 if there is none. */
   requestedEnd = -1;
-  /** Crash-detection marker stored with the committed offset (see `crash-guard.ts`). */
-  note = '';
+  /** The highest offset that the program has committed and that a failed record has held back; -1 if there is none. */
+  deferredEnd = -1;
+  /** Where this consumer began to read. */
+  startOffset = -1;
+  /** True if the group had no offset in the partition when this consumer took it. */
+  isNew = false;
+  /** What is stored with the committed offset. */
+  note: OffsetNote = noNote;
+  /** The note of `CrashGuard` in the last commit that was sent. */
+  crashes = '';
+  /** Undefined if no record is retried in place. */
+  ledger: RetryLedger | undefined;
+  /** True if the partition's consumers have crashed repeatedly (see `crash-guard.ts`). */
+  isSuspect = false;
   /** Why reading this partition has stopped; undefined while it is read. */
   problem: Error | undefined;
-  /**
-   * A failed record that is retried in place can stall the whole partition. This is the offset of the last record for
-   * which such a stall was reported, or -1. It prevents repeated reports about the same record.
-   */
-  stallReportedAt = -1;
+  /** True if unread records have expired. The consumer fails with `problem` once it has handled those it has. */
+  hasExpired = false;
+  /** A failed record that is retried in place can stall the whole partition. This is the last one that did. */
+  stalledBy: Task<ConsumerRecord> | undefined;
   isPaused = false;
   /** True if `onAssigned` was called for this partition. */
   wasAnnounced = false;
@@ -48,6 +61,18 @@ export class OpenPartition implements TopicPartition {
     this.topicId = topicId;
     this.partition = partition;
     this.holding = holding;
+  }
+
+  /** The note to commit now, with this note of `CrashGuard`. */
+  noteWith(crashes: string): OffsetNote {
+    if (this.work === undefined) return { ...noNote, crashes, retries: this.note.retries };
+    return { crashes, hold: this.#hold(this.work), retries: this.ledger?.text() ?? '' };
+  }
+
+  #hold(work: PartitionWork<ConsumerRecord>): Hold {
+    if (work.isStopped) return '';
+    if (this.reader?.isFull && this.stalledBy !== undefined && work.blocking.has(this.stalledBy)) return 'full';
+    return work.tasks.first?.isDelayed ? 'retry' : '';
   }
 
   get name(): string {

@@ -14,7 +14,9 @@ import type { BatchHeader } from '../../storage/batch/header.js';
 import { RecordError, readRecords, type StoredRecord } from '../../storage/batch/record.js';
 import { ConsumerRecord } from './consumer-record.js';
 import { originalHeaders } from './copy-headers.js';
-import { aheadMax, type PartitionWork, type WorkQueue } from './work-queue.js';
+import type { RetryLedger } from './retry-ledger.js';
+import type { SavedFailure } from './saved-retries.js';
+import { aheadMax, type PartitionWork, type Task, type WorkQueue } from './work-queue.js';
 
 export interface ReaderEvents {
   /** Records were added to the queue. */
@@ -52,12 +54,10 @@ export interface ReaderOptions {
    * failure history in a header.
    */
   readonly retryOf: string | undefined;
-  /**
-   * If true, each record gets its own copy of its bytes. Otherwise records share their batch's buffer. One waiting
-   * record then keeps the whole batch in memory, so the memory in use can be far more than the bytes that count towards
-   * `bytesMax`.
-   */
-  readonly copiesRecords: boolean;
+  /** Set if records are retried in place. */
+  readonly ledger: RetryLedger | undefined;
+  /** Called for a record that has failed in an earlier consumer, right after it was added. */
+  resume(task: Task<ConsumerRecord>, saved: SavedFailure): void;
   /**
    * Reading pauses while this many bytes are queued. The limit is the partition's share of the consumer's memory, so it
    * depends on the current number of partitions.
@@ -161,14 +161,15 @@ export class PartitionReader {
   }
 
   /**
-   * Adds the records of a batch to the queue. Unless `copiesRecords` is set, the records share one uncompressed copy of
-   * the batch's body.
+   * Adds the records of a batch to the queue. They share one uncompressed copy of the batch's body, unless a failed
+   * record holds a key. A waiting record would then keep its whole batch in memory, far beyond `bytesMax`.
    */
   #add(header: BatchHeader, bytes: Uint8Array): void {
     const from = this.#work.fetchedEnd;
     const { baseOffset, recordCount, appendTimestamp } = header;
     const end = baseOffset + recordCount;
-    const { copiesRecords } = this.#options;
+    const ledger = this.#options.ledger?.reads(baseOffset, appendTimestamp) ? this.#options.ledger : undefined;
+    const copiesRecords = this.#work.blocking.size > 0;
     try {
       const body = batchBody(bytes, header);
       // Copy an uncompressed body, because `bytes` is only a temporary view. A decompressed body is already a copy.
@@ -178,12 +179,14 @@ export class PartitionReader {
         recordCount,
         (record) => {
           if (record.offset < from) return;
-          const key = record.key === undefined ? undefined : asBuffer(record.key).toString('latin1');
+          const saved = ledger?.inherited(record.offset);
+          if (saved === 'done') return;
           const made = this.#record(copiesRecords ? copyOf(record) : record, appendTimestamp);
           if (made === undefined) return;
           let length = (record.key?.length ?? 0) + (record.value?.length ?? 0) + recordOverheadBytes;
           if (copiesRecords) for (const { name, value } of record.headers) length += name.length + value.length;
-          this.#queue.add(this.#work, record.offset, key, length, made);
+          const task = this.#queue.add(this.#work, record.offset, length, made);
+          if (saved !== undefined && task !== undefined) this.#options.resume(task, saved);
         },
       );
     } catch (error) {

@@ -22,6 +22,8 @@ export interface PartitionSource {
   commit?(offsets?: readonly Progress[]): Promise<void>;
   /** Records have been handled, or a reader has reached the end of its partition. */
   progressed?(): void;
+  /** A failed record holds its key or its partition. The commit's note has changed. */
+  held?(): void;
   /** A broker has answered that the partition doesn't exist. */
   gone?(partition: OpenPartition): void;
   /** Reading a partition has stopped permanently. */

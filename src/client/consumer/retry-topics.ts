@@ -34,7 +34,7 @@ export class RetryTopics {
   readonly #delaysMs: readonly number[] | undefined;
   /** Names of the topics that `partitionsOf` has already looked up. */
   readonly #used = new Set<string>();
-  readonly #ladders = new Map<string, { readonly delaysMs: readonly number[]; readonly askedMs: number }>();
+  readonly #ladders = new Map<string, { readonly delaysMs: Promise<readonly number[]>; readonly askedMs: number }>();
   #deadTotal = 0;
   #deadLoggedMs = Number.NEGATIVE_INFINITY;
 
@@ -154,8 +154,10 @@ export class RetryTopics {
     const nowMs = this.#network.runtime.clock.monotonicMs();
     const known = this.#ladders.get(topic);
     if (known !== undefined && known.askedMs + ladderKeptMs > nowMs) return known.delaysMs;
-    const { topics } = await this.#network.topics.ask(describeTopics, { names: [topic] });
-    const { retryDelaysMs: delaysMs } = fullTopicConfig(readTopicConfig(topics[0]?.config), false);
+    const delaysMs = this.#network.topics
+      .ask(describeTopics, { names: [topic] })
+      .then(({ topics }) => fullTopicConfig(readTopicConfig(topics[0]?.config), false).retryDelaysMs);
+    delaysMs.catch(() => this.#ladders.delete(topic));
     this.#ladders.set(topic, { delaysMs, askedMs: nowMs });
     return delaysMs;
   }

@@ -5,7 +5,7 @@
  * ```
  *          add             its turn                next               finished
  *  (none) ─────► WAITING ────────────────► READY ──────────► RUNNING ──────────► DONE ──► (removed, once all earlier
- *                   │                       │ ▲ retry           │ park                     records are done)
+ *                   │                       │ ▲ retry           │ putBack                  records are done)
  *                   │ stop, drop            │ └───── PARKED ◄───┘
  *                   └───────────────────────┴──────────┴──► DROPPED
  * ```
@@ -14,9 +14,12 @@
  *   never wait. With `'none'`, no record waits. If the handler takes batches, `order` is ignored, and each partition
  *   runs one batch at a time.
  * - A failed record can be retried *in place*: in this queue, instead of through a retry topic. Such a record is
- *   *blocking* from its first failure until it is done. During that time, no other record with the same key starts.
- *   Between attempts, the blocking record is PARKED and doesn't count as a running handler.
- * - Records of a failed batch can go back from RUNNING to READY. Each of them is then handed out alone.
+ *   *blocking* from its first failure until it is done. No later record with the same key starts before it. Between
+ *   attempts, the blocking record is *delayed*, and doesn't count as a running handler. It is PARKED if its turn comes
+ *   during the delay.
+ * - Only the order `'key'` keeps a line for every key. The other orders open a line when a record fails, so they cost
+ *   nothing without failures. A partition that runs one call at a time needs the line only while the record is PARKED.
+ *   Afterwards, the key's records return to the front of `ready` together, so that they can share a batch.
  * - The `doneEnd` of a partition is the offset to commit: all records below it are done. Records above `doneEnd` stay
  *   in the queue even if they are done. The queue holds at most `aheadMax` records per partition. So if one handler
  *   never ends, the queue fills up with the records after it, and the partition stalls.
@@ -38,7 +41,11 @@ export interface Task<R> {
   readonly work: PartitionWork<R>;
   readonly offset: number;
   readonly bytes: number;
-  /** The queue of this record's key. Undefined if the record is not ordered by key, or is done. */
+  /** True while the record waits for its next attempt. */
+  isDelayed: boolean;
+  /** True if the record's next call must have no other record. */
+  isAlone: boolean;
+  /** The queue of this record's key. Undefined if the record is in none, or is done. */
   line: KeyLine<R> | undefined;
   /** Cleared once the record is done or dropped. */
   record: R | undefined;
@@ -62,6 +69,8 @@ export interface KeyLine<R> {
 /** Maximum number of records that the queue holds for a partition, done or not. Fetching pauses at this number. */
 export const aheadMax = 10_000;
 
+const byOffset = (a: Task<unknown>, b: Task<unknown>): number => a.offset - b.offset;
+
 /** A queue with `push` and `shift` in constant time. */
 class Fifo<T> {
   #items: (T | undefined)[] = [];
@@ -79,10 +88,14 @@ class Fifo<T> {
     this.#items.push(item);
   }
 
-  /** Puts `items` before all others. Takes linear time. */
+  /** Puts `items` before all others. */
   prepend(items: readonly T[]): void {
-    this.#items = [...items, ...this.#items.slice(this.#head)];
-    this.#head = 0;
+    if (items.length > this.#head) {
+      const room = items.length + (this.length >> 1);
+      this.#items = new Array<T | undefined>(room).fill(undefined).concat(this.#items.slice(this.#head));
+      this.#head = room;
+    }
+    for (let i = items.length - 1; i >= 0; i--) this.#items[--this.#head] = items[i];
   }
 
   shift(): T | undefined {
@@ -109,8 +122,8 @@ export class PartitionWork<R> {
   fetchedEnd: number;
   /** Highest offset whose handling has started; -1 if there is none. */
   startedMax = -1;
-  /** A batch ends after a record below this offset, so such a record is handled alone. */
-  aloneEnd = 0;
+  /** True once a record has been blocking. From then on, later records can be done before earlier ones have started. */
+  wasBlocked = false;
   runningCount = 0;
   /** Bytes of the records that are queued or running. */
   bytes = 0;
@@ -137,9 +150,37 @@ export class PartitionWork<R> {
   get doneEnd(): number {
     return this.tasks.first?.offset ?? this.fetchedEnd;
   }
+
+  /**
+   * The lowest offset whose record is left behind because of a failure. A commit beyond it would lose that record.
+   * `storedEnd` is the offset that the program commits, so it has stored the running records below it.
+   */
+  heldOffset(storedEnd: number): number {
+    for (const { offset, state } of this.wasBlocked ? this.tasks : []) {
+      if (offset > this.startedMax) break;
+      if (state === TaskState.RUNNING ? offset >= storedEnd : state !== TaskState.DONE) return offset;
+    }
+    return Number.POSITIVE_INFINITY;
+  }
+
+  /** True if no record runs, and none can start before a retry is due or more records are added. */
+  get isAtRest(): boolean {
+    return this.runningCount === 0 && this.ready.length === 0 && this.behindBarrier.length === 0;
+  }
 }
 
-export interface WorkQueueOptions {
+/** How a record that isn't done is handed out again. */
+export interface Again<R> {
+  /** What the next call receives. */
+  readonly record: R;
+  /** True: not before `retry` is called. */
+  readonly isDelayed?: boolean;
+  readonly isAlone?: boolean;
+}
+
+export interface WorkQueueOptions<R> {
+  /** Without failures, only the order `'key'` calls this. */
+  readonly keyOf: (record: R) => string | undefined;
   readonly order: Order;
   /** Maximum number of handlers that run at the same time. */
   readonly concurrency: number;
@@ -151,7 +192,10 @@ export interface WorkQueueOptions {
 
 /** The fetched records of all partitions of one consumer. The rules are at the top of the file. */
 export class WorkQueue<R> {
-  readonly #order: Order;
+  /** True if each partition runs one call at a time. */
+  readonly #isSerial: boolean;
+  readonly #linesUpAll: boolean;
+  readonly #keyOf: (record: R) => string | undefined;
   readonly #concurrency: number;
   readonly #concurrencyPerKey: number;
   readonly #batchRecords: number;
@@ -163,10 +207,12 @@ export class WorkQueue<R> {
   #isPaused = false;
   #isReserved = false;
 
-  constructor(options: WorkQueueOptions) {
-    this.#order = options.order;
+  constructor(options: WorkQueueOptions<R>) {
+    this.#isSerial = options.order === 'partition' || options.batchRecords > 1;
+    this.#linesUpAll = options.order === 'key' && !this.#isSerial;
+    this.#keyOf = options.keyOf;
     this.#concurrency = options.concurrency;
-    this.#concurrencyPerKey = options.concurrencyPerKey ?? 1;
+    this.#concurrencyPerKey = this.#linesUpAll ? (options.concurrencyPerKey ?? 1) : Number.POSITIVE_INFINITY;
     this.#batchRecords = options.batchRecords;
   }
 
@@ -186,19 +232,30 @@ export class WorkQueue<R> {
     return work;
   }
 
-  /** Adds a record of the partition. Records must come in the order of their offsets. */
-  add(work: PartitionWork<R>, offset: number, key: string | undefined, bytes: number, record: R): void {
-    if (work.isStopped || work.isDropped) return;
+  /** Adds a record, unless the partition is stopped. Records must come in the order of their offsets. */
+  add(work: PartitionWork<R>, offset: number, bytes: number, record: R): Task<R> | undefined {
+    if (work.isStopped || work.isDropped) return undefined;
     assert(offset >= work.fetchedEnd, 'records come in the order of their offsets');
-    const task: Task<R> = { work, offset, bytes, line: undefined, record, state: TaskState.READY, next: undefined };
+    const task: Task<R> = {
+      work,
+      offset,
+      bytes,
+      isDelayed: false,
+      isAlone: false,
+      line: undefined,
+      record,
+      state: TaskState.READY,
+      next: undefined,
+    };
     work.fetchedEnd = offset + 1;
     work.bytes += bytes;
     this.#bytes += bytes;
     work.tasks.push(task);
-    if (this.#order === 'key' && key !== undefined && this.#batchRecords === 1) {
-      this.#lineUp(task, key);
-    } else work.ready.push(task);
+    const key = this.#linesUpAll ? this.#keyOf(record) : undefined;
+    if (key !== undefined) this.#lineUp(task, this.#lineOf(work, key));
+    else work.ready.push(task);
     this.#enqueue(work);
+    return task;
   }
 
   /** Advances `fetchedEnd` to `end`, past offsets with no record. Add all records below `end` first. */
@@ -217,7 +274,7 @@ export class WorkQueue<R> {
       work.isQueued = false;
       if (work.isDropped || work.isPaused) continue;
       // The partition is queued again when its running record or batch has finished.
-      if (work.runningCount > 0 && (this.#order === 'partition' || this.#batchRecords > 1)) continue;
+      if (work.runningCount > 0 && this.#isSerial) continue;
       const taken = this.#take(work);
       this.#enqueue(work);
       if (taken.length === 0) continue;
@@ -244,8 +301,9 @@ export class WorkQueue<R> {
   /** Returns the next record of this partition, or nothing while any handler runs. */
   nextOf(work: PartitionWork<R>): Task<R>[] {
     if (!this.hasOne(work)) return [];
-    this.#runningCount++;
-    return this.#take(work, 1);
+    const taken = this.#take(work, 1);
+    this.#runningCount += taken.length;
+    return taken;
   }
 
   /**
@@ -279,75 +337,93 @@ export class WorkQueue<R> {
   }
 
   /**
-   * As `finished`, for a batch whose records are done, except for those in `again`. These are handed out next, one at a
-   * time. `again` must be in the order of the offsets.
+   * As `finished`, but the records in `again` are not done. They are handed out again, before the later records of their
+   * keys. So is each later record of the call that has the key of a blocking one, unless it is in `settled`. Returns the
+   * number of records that are done.
    */
-  separate(tasks: readonly Task<R>[], again: ReadonlySet<Task<R>>): void {
+  putBack(tasks: readonly Task<R>[], again: ReadonlyMap<Task<R>, Again<R>>, settled?: ReadonlySet<Task<R>>): number {
     const { work } = tasks[0]!;
-    for (const task of again) {
+    const keys = new Set<string | undefined>();
+    const done: Task<R>[] = [];
+    const ready: Task<R>[] = [];
+    for (const task of tasks) {
+      const how = again.get(task);
+      const key = this.#keyOf(task.record!);
+      if (how === undefined && (!keys.has(key) || settled?.has(task))) {
+        done.push(task);
+        continue;
+      }
+      if (key !== undefined && work.blocking.has(task)) keys.add(key);
       work.runningCount--;
+      task.record = how?.record ?? task.record;
+      task.isDelayed = how?.isDelayed === true;
+      task.isAlone = how?.isAlone === true;
+      task.state = task.isDelayed && task.line !== undefined ? TaskState.PARKED : TaskState.READY;
+      if (task.state === TaskState.READY) ready.push(task);
       if (work.isDropped) this.#forget(task, TaskState.DROPPED);
-      else task.state = TaskState.READY;
-      work.aloneEnd = task.offset + 1;
     }
-    work.ready.prepend([...again]);
-    this.#finish(
-      work,
-      tasks.filter((task) => !again.has(task)),
-      true,
-    );
+    work.ready.prepend(ready);
+    this.#finish(work, done, true);
+    // A release doesn't wait for a retry. The partition's next consumer reads the record again.
+    if (work.isStopped && tasks.some(({ isDelayed }) => isDelayed)) this.drop(work);
+    return done.length;
   }
 
   /**
-   * Call this when a running record has failed and is to be retried in place. No other record with the same key starts
-   * until the failed record is finished.
+   * Call this when a running record has failed and is to be retried in place. No later record with the same key starts
+   * before it.
    */
   block(task: Task<R>): void {
-    const { work, line } = task;
+    const { work } = task;
+    work.wasBlocked = true;
     if (work.blocking.has(task)) return;
     work.blocking.add(task);
-    if (line === undefined) return;
-    line.blockingCount++;
-    // If the key's next record is READY, set it back to WAITING. It stays in `work.ready`, but `#take` skips it.
-    if (line.first?.state === TaskState.READY) line.first.state = TaskState.WAITING;
+    if (!this.#isSerial) this.#holdKey(task);
   }
 
-  /**
-   * Frees the handler slot of a blocking record, and holds the task until `retry` is called. The next attempt receives
-   * `record`. The partition must not be stopped.
-   */
-  park(task: Task<R>, record: R): void {
-    assert(task.state === TaskState.RUNNING && !task.work.isStopped, 'only running tasks can be parked');
-    task.state = TaskState.PARKED;
+  /** Call this right after `add` if the record has failed in an earlier consumer. See `Again` for the arguments. */
+  resume(task: Task<R>, record: R, isDelayed: boolean): void {
     task.record = record;
-    task.work.runningCount--;
-    this.#runningCount--;
+    task.isDelayed = isDelayed;
+    task.work.wasBlocked = true;
   }
 
-  /** Makes a parked record ready. Does nothing if it was dropped meanwhile. */
-  retry(task: Task<R>): void {
-    if (task.state !== TaskState.PARKED) return;
-    task.state = TaskState.READY;
-    task.work.ready.push(task);
-    this.#enqueue(task.work);
+  /** Ends the delay of these records of one partition. Ignores those that were dropped meanwhile. */
+  retry(tasks: readonly Task<R>[]): void {
+    const { work } = tasks[0]!;
+    const ready: Task<R>[] = [];
+    for (const task of tasks) {
+      task.isDelayed = false;
+      if (task.state !== TaskState.PARKED) continue;
+      ready.push(task);
+      if (!this.#isSerial || task.line === undefined) continue;
+      work.keys.delete(task.line.key);
+      for (let next = task.line.first; next !== undefined; next = next.next) ready.push(next);
+    }
+    for (const task of ready) {
+      task.state = TaskState.READY;
+      if (this.#isSerial) task.line = task.next = undefined;
+    }
+    work.ready.prepend(ready.sort(byOffset));
+    this.#enqueue(work);
   }
 
   /** Hands out no record above `offset`. Undefined removes the barrier. */
   setBarrier(work: PartitionWork<R>, offset: number | undefined): void {
     work.barrier = offset;
-    for (const task of work.behindBarrier.splice(0)) work.ready.push(task);
+    work.ready.prepend(work.behindBarrier.splice(0));
     this.#enqueue(work);
   }
 
   /**
    * Stops a partition: from now on, only its records below `startedMax` are handed out. The aim is to finish all
-   * records up to `startedMax`. That is impossible if the partition is paused or has a parked record. Such a partition
+   * records up to `startedMax`. That is impossible if the partition is paused or has a delayed record. Such a partition
    * is dropped instead.
    */
   stop(work: PartitionWork<R>): void {
     if (work.isStopped) return;
     work.isStopped = true;
-    if (work.isPaused || this.#isPaused || [...work.blocking].some(({ state }) => state === TaskState.PARKED)) {
+    if (work.isPaused || this.#isPaused || (work.wasBlocked && [...work.tasks].some(({ isDelayed }) => isDelayed))) {
       this.drop(work);
       return;
     }
@@ -393,30 +469,67 @@ export class WorkQueue<R> {
     const taken: Task<R>[] = [];
     while (taken.length < max) {
       const task = work.ready.first;
-      if (task === undefined) break;
+      if (task === undefined || (task.isAlone && taken.length > 0)) break;
       work.ready.shift();
       if (task.state !== TaskState.READY) continue;
       if (work.barrier !== undefined && task.offset > work.barrier) {
         work.behindBarrier.push(task);
         continue;
       }
+      if (work.wasBlocked && work.keys.size > 0 && this.#joinsLine(task)) continue;
       task.state = TaskState.RUNNING;
       // Remove the task from its key's queue. A retried task was already removed at its first attempt.
       if (task.line?.first === task) this.#leaveLine(task, task.line);
-      work.runningCount++;
       if (task.offset > work.startedMax) work.startedMax = task.offset;
+      if (task.isDelayed) {
+        this.#park(task);
+        continue;
+      }
+      work.runningCount++;
       taken.push(task);
-      if (task.offset < work.aloneEnd) break;
+      if (task.isAlone) break;
     }
-    return taken;
+    return work.wasBlocked ? taken.sort(byOffset) : taken;
   }
 
-  #lineUp(task: Task<R>, key: string): void {
-    let line = task.work.keys.get(key);
+  #park(task: Task<R>): void {
+    task.state = TaskState.PARKED;
+    this.block(task);
+    if (this.#isSerial) this.#holdKey(task);
+  }
+
+  /** Makes the later records of a started record's key wait. */
+  #holdKey(task: Task<R>): void {
+    const key = this.#keyOf(task.record!);
+    if (key === undefined) return;
+    if (task.line === undefined) {
+      task.line = this.#lineOf(task.work, key);
+      task.line.startedCount++;
+    }
+    const { line } = task;
+    line.blockingCount++;
+    // If the key's next record is READY, set it back to WAITING. It stays in `work.ready`, but `#take` skips it.
+    if (line.first?.state === TaskState.READY) line.first.state = TaskState.WAITING;
+  }
+
+  /** If a failure has opened a line for the record's key, puts the record there, and returns true. */
+  #joinsLine(task: Task<R>): boolean {
+    const key = task.line === undefined ? this.#keyOf(task.record!) : undefined;
+    const line = key === undefined ? undefined : task.work.keys.get(key);
+    if (line !== undefined) this.#lineUp(task, line);
+    return line !== undefined;
+  }
+
+  #lineOf(work: PartitionWork<R>, key: string): KeyLine<R> {
+    let line = work.keys.get(key);
     if (line === undefined) {
       line = { key, first: undefined, last: undefined, waitingCount: 0, startedCount: 0, blockingCount: 0 };
-      task.work.keys.set(key, line);
+      work.keys.set(key, line);
     }
+    return line;
+  }
+
+  #lineUp(task: Task<R>, line: KeyLine<R>): void {
     task.line = line;
     task.state = TaskState.WAITING;
     if (line.last === undefined) line.first = task;

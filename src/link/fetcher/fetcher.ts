@@ -48,6 +48,7 @@ export interface FetchEvents {
    *
    * - If records were lost, the error is DATA_LOSS. `error.lost` gives their range, if the broker knows it.
    * - If the log has no record at the offset, or was restored from an older copy, the error is OFFSET_OUT_OF_RANGE.
+   *   If retention has deleted only control records from the offset on, the fetcher continues instead.
    * - `intactEnd` is set only if the log was restored, but still has every record delivered so far. It is the offset
    *   after those records, where a new fetcher can start.
    */
@@ -272,6 +273,10 @@ export class Fetcher {
         this.#logStart = found.logStart ?? 0;
         this.#mustConfirm = !this.#marks.accepts(startId);
         if (this.#mustConfirm) return false;
+        if (found.hasMissedNothing) {
+          this.#offset = this.#logStart;
+          return false;
+        }
         if (!found.error?.code) this.#events.disk?.((found.pressure as taskd.DiskPressure | null) ?? undefined);
         if (found.lastAppendMs) this.#marks.atEnd(offset, found.lastAppendMs);
         askNext(found.nextOffset ?? 0);

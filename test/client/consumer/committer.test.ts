@@ -3,6 +3,7 @@ import { Committer } from '../../../src/client/consumer/committer.js';
 import { OpenPartition } from '../../../src/client/consumer/open-partition.js';
 import { PartitionWork } from '../../../src/client/consumer/work-queue.js';
 import type { LeaderCaller } from '../../../src/link/group/leader-caller.js';
+import { readOffsetNote } from '../../../src/model/offset-note.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
 
@@ -52,7 +53,13 @@ t.test('an empty partition keeps its note of a crash until its reader has reache
     return { results: [] };
   };
   const reader = { hasCaughtUp: false };
-  const opened = { work: new PartitionWork(7, 0, 1), committedEnd: 1, note: 'began 1', reader };
+  const opened = {
+    work: new PartitionWork(7, 0, 1),
+    committedEnd: 1,
+    note: readOffsetNote('began 1'),
+    crashes: 'began 1',
+    reader,
+  };
   const partition = Object.assign(new OpenPartition('orders', 7, 0), opened);
   const events = { partitions: () => [partition], epoch: () => 1, unknown: () => {}, refused: () => {} };
   const committer = new Committer(new ManualClock(), { askCoordinator } as unknown as LeaderCaller, 'g', 'm', events);

@@ -33,10 +33,10 @@ t.test('the other defaults', async (t) => {
     order: 'partition',
     autoCommit: true,
     hasRetries: true,
-    retriesInPlace: false,
-    outOfRange: 'earliest',
+    retriesInPlace: 'keyed',
+    outOfRange: undefined,
   });
-  t.has(settingsOf({ retry: { delaysMs: [0], inPlace: false } }), { retryDelaysMs: [0], retriesInPlace: false });
+  t.has(settingsOf({ retry: { delaysMs: [0], inPlace: false } }), { retryDelaysMs: [0], retriesInPlace: 'none' });
   t.has(settingsOf({ group: undefined, retry: false }), { hasRetries: false });
 });
 

@@ -65,15 +65,108 @@ t.test('other keys continue, and the next consumer begins with the failed record
   t.same(await rig.committed(group), { 'orders/0': 2 });
 
   const again: string[] = [];
-  void rig.consumer(inPlace(hourMs)).run((record) => {
-    again.push(attemptOf(record));
+  void rig.consumer(inPlace(1)).run((record) => {
+    again.push(`${attemptOf(record)} ${record.failure?.lastError}`);
     rig.changed();
   });
-  await rig.until(() => again.length === 5);
-  t.same(
-    again.filter((each) => each.startsWith('a')),
-    ['a1#1', 'a2#1', 'a3#1'],
+  await rig.until(() => again.length === 3);
+  t.same(again, ['a1#2 Error: no answer', 'a2#1 undefined', 'a3#1 undefined'], 'the other key is not repeated');
+});
+
+for (const order of ['partition', 'key', 'none'] as const) {
+  t.test(`by default, with the order '${order}', only the failed record's key waits`, async (t) => {
+    const rig = await ConsumerRig.start(t);
+    await rig.send(keyed('a1'), 'plain', keyed('a2'), keyed('b1'));
+    const seen: string[] = [];
+    const consumer = rig.consumer({ group, order, concurrency: 1, retry: { delaysMs: [1, 1, hourMs] } });
+    void consumer.run((record) => {
+      seen.push(attemptOf(record));
+      rig.changed();
+      if (record.text() === 'a1' || attemptOf(record) === 'plain#1') throw new Error('no answer');
+    });
+    await rig.until(() => ['a1#3', 'b1#1', 'plain#2'].every((each) => seen.includes(each)));
+    t.notOk(seen.includes('a2#1'));
+    await consumer.close();
+    t.match(await rig.committed(group), { 'orders/0': 1, 'retry.billing.orders/0': 2 }, 'only one has no key');
+  });
+}
+
+t.test('a failed batch comes again whole, and only its hopeless record becomes a dead letter', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send(...['a1', 'b1', 'a2', 'a3'].map((value) => keyed(value)));
+  const calls: string[] = [];
+  void rig.consumer({ group, retry: { delaysMs: [5] } }).runBatch((records) => {
+    calls.push(records.map(attemptOf).join(' '));
+    rig.changed();
+    if (records.some((record) => record.text() === 'a2')) throw new Error('a bad row');
+  });
+  await rig.until(() => calls.includes('a3#2'));
+  t.same(calls, ['a1#1 b1#1 a2#1 a3#1', 'a1#2 b1#2 a2#2 a3#2', 'a1#2', 'b1#2', 'a2#2', 'a3#2']);
+  t.match(await rig.dead.list(group), [{ offset: 3, attempts: 2 }]);
+});
+
+t.test("after context.retry in a batch, the key's later records follow the retried one", async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send(...['a1', 'b1', 'a2'].map((value) => keyed(value)));
+  const calls: string[] = [];
+  void rig.consumer({ group, retry: { delaysMs: [5] } }).runBatch((records, context) => {
+    if (calls.push(records.map(attemptOf).join(' ')) === 1) context.retry(records[0]!);
+    rig.changed();
+  });
+  await rig.until(() => calls.length === 2);
+  t.same(calls, ['a1#1 b1#1 a2#1', 'a1#2 a2#1']);
+});
+
+for (const autoCommit of [true, false]) {
+  t.test(
+    `with autoCommit ${autoCommit}, a record that fails once in each consumer becomes a dead letter`,
+    async (t) => {
+      const rig = await ConsumerRig.start(t);
+      await rig.send(keyed('a1'));
+      const seen: string[] = [];
+      for (const delaysMs of [[hourMs], [1, hourMs], [1, 1]]) {
+        const consumer = rig.consumer({ group, autoCommit, retry: { delaysMs } });
+        await consumer.run((record) => {
+          seen.push(attemptOf(record));
+          void consumer.close();
+          throw new Error(`try ${record.attempt}`);
+        });
+      }
+      t.same(seen, ['a1#1', 'a1#2', 'a1#3']);
+      t.match(await rig.dead.list(group), [{ attempts: 3, firstError: 'Error: try 1', lastError: 'Error: try 3' }]);
+    },
   );
+}
+
+t.test('the next consumer waits for the rest of the delay, so that restarts use up no attempts', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const seen: string[] = [];
+  await rig.send(keyed('a1'), keyed('a2'));
+  for (const value of ['b1', 'b2', 'b3']) {
+    await rig.send(keyed(value));
+    const consumer = rig.consumer({ group, retry: { delaysMs: [hourMs] } });
+    await consumer.run((record) => {
+      seen.push(attemptOf(record));
+      if (record.text() === value) void consumer.close();
+      else throw new Error('no answer');
+    });
+  }
+  t.same(seen, ['a1#1', 'b1#1', 'b2#1', 'b3#1']);
+});
+
+t.test("a program's commit doesn't pass a record that waits for its retry, and catches up afterwards", async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.send(...['a1', 'a2', 'b1'].map((value) => keyed(value)));
+  const commits: string[] = [];
+  const consumer = rig.consumer({ group, autoCommit: false, retry: { delaysMs: [50] } });
+  void consumer.run(async (record) => {
+    if (attemptOf(record) === 'a1#1') throw new Error('no answer');
+    await consumer.commit([{ topic: record.topic, partition: 0, offset: record.offset + 1 }]);
+    commits.push(`${record.text()} ${(await rig.committed(group))['orders/0']}`);
+    rig.changed();
+  });
+  await rig.until(() => commits.length === 3);
+  t.same(commits, ['b1 1', 'a1 2', 'a2 4']);
 });
 
 for (const [limit, records, options] of [
@@ -113,22 +206,24 @@ for (const [limit, records, options] of [
   });
 }
 
-t.test("a record doesn't keep the memory of its batch", async (t) => {
+t.test("while a key waits, a record doesn't keep the memory of its batch", async (t) => {
   const rig = await ConsumerRig.start(t);
-  await rig.send(keyed('a1'), keyed('b'.repeat(20_000)));
+  await rig.send(keyed('c1'));
   const sizes: number[] = [];
-  void rig.consumer(inPlace()).run((record) => {
+  void rig.consumer(inPlace(hourMs)).run((record) => {
     sizes.push(record.value!.buffer.byteLength);
     rig.changed();
+    if (record.text() === 'c1') throw new Error('no answer');
   });
-  await rig.until(() => sizes.length === 2);
-  t.same(sizes, [2, 20_000]);
+  await rig.until(() => sizes.length === 1);
+  await rig.send(keyed('a1'), keyed('b'.repeat(20_000)));
+  await rig.until(() => sizes.length === 3);
+  t.same(sizes.slice(1), [2, 20_000]);
 });
 
 t.test("options that can't keep the order are refused", async (t) => {
   const rig = await ConsumerRig.start(t);
   const refusals: [Partial<ConsumerOptions>, RegExp][] = [
-    [{ group, retry: { inPlace: true } }, /retry.inPlace requires order: 'key'/],
     [{ group, concurrencyPerKey: 2 }, /concurrencyPerKey requires order: 'key'/],
     [{ group, order: 'key', concurrencyPerKey: 0 }, /concurrencyPerKey is 0; a whole number from 1/],
     [{ order: 'key', retry: { inPlace: true } }, /retry works only in a group/],
@@ -136,8 +231,4 @@ t.test("options that can't keep the order are refused", async (t) => {
   ];
   for (const [options, message] of refusals)
     t.throws(() => rig.consumer(options), { code: ErrorCode.INVALID, message });
-  await t.rejects(
-    rig.consumer(inPlace()).runBatch(() => {}),
-    { code: ErrorCode.INVALID, message: /use run$/ },
-  );
 });

@@ -20,7 +20,7 @@ async function retryTopicsOf(rig: ConsumerRig): Promise<string[]> {
 t.test("a failed record is retried after each delay, and later records don't wait for it", async (t) => {
   const rig = await ConsumerRig.start(t, 2);
   const seen: { text: string; attempt: number; atMs: number; first: string | undefined }[] = [];
-  const consumer = rig.consumer({ group, retry: { delaysMs: [30, 60] }, commitIntervalMs: 20 });
+  const consumer = rig.consumer({ group, retry: { inPlace: false, delaysMs: [30, 60] }, commitIntervalMs: 20 });
   void consumer.run((record) => {
     const { attempt, failure } = record;
     t.match(

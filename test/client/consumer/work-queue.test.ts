@@ -6,10 +6,12 @@ type Record = { readonly key: string | undefined; readonly offset: number };
 type Work = PartitionWork<Record>;
 
 const queueOf = (order: Order, concurrency: number, batchRecords = 1): WorkQueue<Record> =>
-  new WorkQueue<Record>({ order, concurrency, batchRecords });
+  new WorkQueue<Record>({ keyOf, order, concurrency, batchRecords });
+
+const keyOf = ({ key }: Record): string | undefined => key;
 
 function add(queue: WorkQueue<Record>, work: Work, offset: number, key?: string): void {
-  queue.add(work, offset, key, 10, { key, offset });
+  queue.add(work, offset, 10, { key, offset });
 }
 
 const offsets = (tasks: readonly Task<Record>[]): number[] => tasks.map(({ offset }) => offset);
@@ -225,17 +227,17 @@ t.test('property: order, concurrency limit, and no unfinished record below doneE
 });
 
 t.test('concurrencyPerKey: records of a key start in order, and none starts while one is blocking', async (t) => {
-  const queue = new WorkQueue<Record>({ order: 'key', concurrency: 10, concurrencyPerKey: 2, batchRecords: 1 });
+  const queue = new WorkQueue<Record>({ keyOf, order: 'key', concurrency: 10, concurrencyPerKey: 2, batchRecords: 1 });
   const work = queue.open(1, 0, 0);
   for (const offset of [0, 1, 2, 3]) add(queue, work, offset, 'x');
   const [first, second] = [queue.next(), queue.next()];
   t.same([first, second, queue.next()].map(offsets), [[0], [1], []]);
   queue.finished(second, true);
   queue.block(first[0]!);
-  queue.park(first[0]!, { key: 'x', offset: 0 });
+  queue.putBack(first, new Map([[first[0]!, { record: { key: 'x', offset: 0 }, isDelayed: true }]]));
   t.same(queue.next(), [], 'the record that was ready waits again');
   t.same([queue.runningCount, work.doneEnd], [0, 0]);
-  queue.retry(first[0]!);
+  queue.retry(first);
   t.same([queue.next(), queue.next()].map(offsets), [[0], []]);
   queue.finished(first, true);
   const rest = [queue.next(), queue.next()];
@@ -243,3 +245,76 @@ t.test('concurrencyPerKey: records of a key start in order, and none starts whil
   for (const tasks of rest) queue.finished(tasks, true);
   t.same([work.doneEnd, work.keys.size, work.blocking.size, queue.bytes], [4, 0, 0, 0]);
 });
+
+t.test(
+  'property: in every order and in batches, no record starts before an earlier failed one of its key',
+  async () => {
+    const order = fc.constantFrom<Order>('partition', 'key', 'none');
+    const records = fc.array(fc.record({ key: fc.constantFrom('a', 'b', 'c'), isResumed: fc.boolean() }), {
+      maxLength: 25,
+    });
+    fc.assert(
+      fc.property(
+        order,
+        fc.constantFrom(1, 4),
+        records,
+        fc.array(fc.nat(999), { maxLength: 200 }),
+        (order, batchRecords, records, choices) => {
+          const queue = new WorkQueue<Record>({ keyOf, order, concurrency: 3, batchRecords });
+          const work = queue.open(1, 0, 0);
+          const running: Task<Record>[][] = [];
+          const delayed: Task<Record>[] = [];
+          const failed = new Set<Task<Record>>();
+          const started = new Set<Task<Record>>();
+          const tasks = records.map(({ key, isResumed }, offset) => {
+            const task = queue.add(work, offset, 1, { key, offset })!;
+            if (!isResumed) return task;
+            queue.resume(task, task.record!, true);
+            delayed.push(task);
+            return task;
+          });
+          const isParallel = order === 'none' && batchRecords === 1;
+          const start = (): void => {
+            const call = queue.next();
+            if (call.length > 0) running.push(call);
+            for (const task of call) {
+              if (delayed.includes(task)) throw new Error(`${task.offset} starts during its delay`);
+              const earlier = tasks.filter(
+                (each) => each.record?.key === task.record!.key && each.offset < task.offset,
+              );
+              const mustWait = (each: Task<Record>): boolean =>
+                isParallel ? failed.has(each) && !started.has(task) : !call.includes(each);
+              if (earlier.some(mustWait)) throw new Error(`${task.offset} overtakes`);
+              started.add(task);
+            }
+          };
+          const end = (choice: number): void => {
+            const [call] = running.splice(choice % running.length, 1);
+            const failing = call!.filter((_, i) => (choice >> (i + 2)) & 1);
+            for (const task of failing) queue.block(task);
+            for (const task of failing) failed.add(task);
+            queue.putBack(call!, new Map(failing.map((task) => [task, { record: task.record!, isDelayed: true }])));
+            delayed.push(...failing);
+          };
+          for (const choice of choices) {
+            if (choice % 3 === 0 && running.length > 0) end(choice);
+            else if (choice % 3 === 1 && delayed.length > 0) queue.retry(delayed.splice(choice % delayed.length, 1));
+            else start();
+          }
+          if (delayed.length > 0) queue.retry(delayed.splice(0));
+          for (start(); running.length > 0; start()) end(0);
+          const left = [
+            work.tasks.length,
+            work.keys.size,
+            work.blocking.size,
+            work.runningCount,
+            queue.runningCount,
+            queue.bytes,
+          ];
+          if (left.some((count) => count !== 0)) throw new Error(`left: ${left}`);
+        },
+      ),
+      { numRuns: 1_000 },
+    );
+  },
+);

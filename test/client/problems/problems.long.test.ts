@@ -1,5 +1,6 @@
 /** The list of problems and its alarms, on whole clusters in simulated time. */
 import { TaskdClient } from '../../../src/client/client.js';
+import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.js';
 import type { AlarmMessage, AlarmOutlet, AlarmRule } from '../../../src/model/alarm-rules.js';
 import type { Problem } from '../../../src/model/problem.js';
 import { roleNames } from '../../../src/server/role-names.js';
@@ -166,6 +167,68 @@ for (const hosts of [['a'], ['a', 'b', 'c']]) {
     t.same([cluster.heard('deadRecords'), cluster.heard('groupStuck')], ['+-', '+-']);
   });
 }
+
+for (const hosts of [['a'], ['a', 'b', 'c']]) {
+  t.test(
+    `${hosts.length} brokers: only a group whose unread records have expired stops, until its reset`,
+    async (t) => {
+      const cluster = new Cluster(hosts);
+      const { user } = cluster;
+      await cluster.finish(user.topics.create('orders', { partitions: 2, retentionMs: minuteMs }));
+      /** Consumes for a while. Returns the number of records, or the error. */
+      const read = async (group: string, more: Partial<ConsumerOptions> = {}): Promise<number | string> => {
+        const consumer = user.consumer({ group, topics: ['orders'], onTrouble: () => {}, ...more });
+        const ended = consumer.run(() => {}).then(() => consumer.stats.handled, String);
+        await cluster.run(5_000);
+        await cluster.finish(consumer.close());
+        return ended;
+      };
+      await cluster.send('orders', 0, 1);
+      t.same([await read('behind'), await read('lenient')], [2, 2]);
+      await cluster.send('orders', 1);
+      t.equal(await read('complete'), 3);
+      // Each start and each expiry adds control records, which expire too.
+      for (let i = 0; i < 3; i++) {
+        for (const host of hosts) cluster.restart(host);
+        await cluster.run(100_000);
+      }
+      for (const host of hosts) cluster.restart(host);
+      await cluster.run(20_000);
+      const missed = { kind: 'groupStuck', reason: { code: 'groupMissed', topic: 'orders', partitions: '1' } };
+      const problems = await cluster.problems();
+      t.match(problems, [missed, missed]);
+      t.same(problems.map(({ group }) => group).sort(), ['behind', 'lenient']);
+      await cluster.send('orders', 1);
+      t.match(await read('behind'), /taskctl groups reset behind --topic orders --partition 1 --to earliest/);
+      t.same([await read('complete'), await read('lenient', { outOfRange: 'earliest' })], [1, 1]);
+      t.same([await read('new'), await read('early', { from: { offset: 1 } })], [1, 1]);
+      await cluster.finish(user.groups.reset('behind', { topic: 'orders', partitions: [1], to: 'earliest' }));
+      t.equal(await read('behind'), 1);
+      t.strictSame(await cluster.problems(), []);
+    },
+  );
+}
+
+t.test('a record that waits for its retry is a problem only once it holds up the other keys', async (t) => {
+  const cluster = new Cluster(['a']);
+  const { user } = cluster;
+  const producer = user.producer();
+  await cluster.finish(user.topics.create('orders', { partitions: 1 }));
+  await cluster.finish(producer.send('orders', { key: 'bad' }));
+  const consumer = user.consumer({
+    group: 'g',
+    topics: ['orders'],
+    retry: { delaysMs: [3 * minuteMs] },
+    onTrouble: () => {},
+  });
+  void consumer.run(({ key, attempt }) =>
+    `${key}` === 'bad' && attempt === 1 ? Promise.reject(new Error('secret')) : 0,
+  );
+  t.strictSame(await cluster.problems(100_000), []);
+  await cluster.finish(producer.sendAll('orders', Array(10_000).fill({ key: 'good' })));
+  t.match(await cluster.problems(5_000), [{ kind: 'groupStuck', group: 'g', reason: { code: 'groupHeld' } }]);
+  t.strictSame(await cluster.problems(90_000), []);
+});
 
 t.test('only a group that stands still is stuck: not one that is idle, slow, or has changed its topics', async (t) => {
   const cluster = new Cluster(['a']);

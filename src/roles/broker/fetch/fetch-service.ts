@@ -458,6 +458,7 @@ class Answer {
       if (state?.isReadable) {
         each.highWatermark = state.highWatermark;
         each.logStart = state.logStart;
+        if (offset < state.logStart && offset >= state.deletedEnd) each.hasMissedNothing = true;
         const isAtEnd = offset === state.logEnd && offset === state.highWatermark;
         if (isAtEnd && state.isActive) each.lastAppendMs = state.log.lastTimestampMs;
         const pressure = state.internal ? state.pressure : undefined;

@@ -4,6 +4,8 @@ import type { ClusterShard, TopicInfo } from '../topics/cluster-shard.js';
 
 export interface PartitionEnds {
   readonly start: number;
+  /** One past the last deleted record that was not a control record. */
+  readonly deletedEnd: number;
   /** The high watermark: one past the last committed record. */
   readonly end: number;
   /** One past the last committed record that is not a control record (the broker's own bookkeeping). */
@@ -53,8 +55,8 @@ export class BrokerTopics implements GroupTopics {
   ends(topicId: number, partition: number): PartitionEnds | undefined {
     const found = this.#serving(topicId, partition);
     if (found === undefined) return undefined;
-    const { logStart: start, highWatermark: end, recordsEnd, logEnd } = found;
-    return { start, end, recordsEnd, logEnd };
+    const { logStart: start, deletedEnd, highWatermark: end, recordsEnd, logEnd } = found;
+    return { start, deletedEnd, end, recordsEnd, logEnd };
   }
 
   /** See `DeadPartitions`. */

@@ -51,6 +51,7 @@ import {
 import { GroupShard, type GroupVerdict, replaced, unknownMember } from './core/group-shard.js';
 import type { Member } from './core/member.js';
 import { partitionKeysOf, topicPartitionsOf } from './core/topic-partitions.js';
+import { groupsToForget, offsetsKeptMs } from './group-expiry.js';
 import { GroupLog, type GroupLogOptions } from './group-log.js';
 import {
   earlierTimeline,
@@ -70,9 +71,6 @@ import {
 import { MemberSession, type MemberStream } from './member-session.js';
 import type { Preference } from './own-scheduler.js';
 import { TargetPlanner } from './target-planner.js';
-
-/** Forget a group and its offsets after this long without members, measured by the timestamps of the log. */
-export const offsetsKeptMs: number = 7 * 24 * 60 * 60 * 1_000;
 
 /** The assignor that balances by the load that members report in their heartbeats. */
 const byLoad = 'least-dispatched';
@@ -284,12 +282,15 @@ export class GroupCoordinator {
     if (this.#state !== 'active') return;
     for (const group of this.shard.groups.values()) if (group.assignor === byLoad) this.#planner.changed(group);
     const nowMs = this.#runtime.clock.wallMs();
+    const keptMs = (group: Group): number => (group.offsets.size === 0 ? 0 : offsetsKeptMs);
+    const unused: Group[] = [];
     for (const group of this.shard.groups.values()) {
       if (group.members.size > 0 || group.idleSince === 0 || this.#joining.has(group.name)) continue;
-      const keptMs = group.offsets.size === 0 ? 0 : offsetsKeptMs;
-      if (this.#ages.isOlder(group.idleSinceMs, keptMs)) this.#forget(group, keptMs);
+      if (this.#ages.isOlder(group.idleSinceMs, keptMs(group))) unused.push(group);
       else if (group.idleSinceMs > nowMs + setBackMsMax) this.#idleSinceNow(group);
     }
+    for (const group of groupsToForget(unused, this.shard.groups.size, this.#topics))
+      this.#forget(group, keptMs(group));
   }
 
   /** Sets the member that the plans of the group `name` prefer, if any. */

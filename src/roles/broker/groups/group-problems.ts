@@ -1,4 +1,4 @@
-/** The problems of consumer groups: dead letters, and lag that doesn't move. The list and the alarms both use them. */
+/** The problems of consumer groups: dead letters, expired records, and lag that doesn't move. The list and the alarms both use them. */
 import { isoTime } from '../../../base/reason.js';
 import { inEnglish, type OwnReason } from '../../../base/reason-sentences.js';
 import { eachOf, type Sliced } from '../../../base/sliced.js';
@@ -12,12 +12,14 @@ import { within } from '../../../runtime/waiting.js';
 import type { GroupTopics } from './broker-topics.js';
 import type { Group } from './core/group.js';
 import { type DeadCount, DeadCounts, type DeadPartitions } from './dead-counts.js';
-import { GroupProgress } from './group-progress.js';
+import { GroupProgress, type Stuck } from './group-progress.js';
 
 /** For each kind. With the longest names, the answer still fits into a frame. */
 const problemsMax = 500;
 /** An answer waits this long for new dead letters to be read. The reading goes on afterwards. */
 const readMs = 1_000;
+/** A problem names this many partitions. The others follow once these are reset. */
+const namedPartitionsMax = 32;
 
 interface Found {
   readonly kind: 'deadRecords' | 'groupStuck';
@@ -48,10 +50,7 @@ export class GroupProblems {
   /** See `GroupProgress.sample`. */
   sample(): void {
     if (this.#sampling !== undefined) return;
-    const groups = this.#tables().flatMap((table) =>
-      [...table.values()].filter(({ name }) => name !== schedulersGroup),
-    );
-    const work = this.#progress.sample(groups, Math.floor(this.#clock.wallMs()));
+    const work = this.#progress.sample(this.#groups(), Math.floor(this.#clock.wallMs()));
     this.#sampling = inSlices(this.#clock, work).finally(() => (this.#sampling = undefined));
   }
 
@@ -95,14 +94,22 @@ export class GroupProblems {
         reasonAt: (time) => ({ code: 'deadRecords', count, time, group }),
       }),
     );
-    const tables = this.#tables();
-    yield* this.#progress.eachStuck(
-      (group) => tables.some((table) => table.get(group.name) === group),
-      ({ group, topic, lag, sinceMs, lastedMs, hasConsumer }) => {
-        const code = hasConsumer ? 'groupStuck' : 'groupUnread';
-        if (isShown(topic))
-          found.add({ kind: 'groupStuck', group, topic, sinceMs, lastedMs, reasonAt: (time) => ({ code, lag, time }) });
-      },
-    );
+    yield* this.#progress.eachStuck(this.#groups(), Math.floor(this.#clock.wallMs()), (stuck) => {
+      const { group, topic, sinceMs, lastedMs } = stuck;
+      if (isShown(topic))
+        found.add({ kind: 'groupStuck', group, topic, sinceMs, lastedMs, reasonAt: (time) => whyStuck(stuck, time) });
+    });
   }
+
+  #groups(): Group[] {
+    return this.#tables().flatMap((table) => [...table.values()].filter(({ name }) => name !== schedulersGroup));
+  }
+}
+
+function whyStuck({ group, lag, hasConsumer, isFull, missed: [missed] }: Stuck, time: string): OwnReason {
+  if (missed === undefined)
+    return { code: isFull ? 'groupHeld' : hasConsumer ? 'groupStuck' : 'groupUnread', lag, time };
+  const [topic, numbers] = missed;
+  const partitions = numbers.sort((a, b) => a - b).slice(0, namedPartitionsMax);
+  return { code: 'groupMissed', group, topic, partitions: partitions.join(',') };
 }

@@ -1,18 +1,21 @@
 /**
  * Notices partitions in which a group has lag and commits nothing. It compares samples, so a quiet topic and an old backlog
- * that shrinks are no problem. It counts the samples and not the time, so neither is a pause of this process.
+ * that shrinks are no problem. It counts the samples and not the time, so neither is a pause of this process. A record that
+ * waits for its retry in place is no problem either, until it holds up the other keys.
  */
-import { topicIdOf } from '../../../base/partition-key.js';
+import { partitionOf, topicIdOf } from '../../../base/partition-key.js';
 import { eachOf, type Sliced } from '../../../base/sliced.js';
+import { type Hold, readOffsetNote } from '../../../model/offset-note.js';
 import { groupStuckMs } from '../../../model/problem.js';
 import { retriedTopic, retryTopicNames } from '../../../model/retry-ladder.js';
 import type { GroupTopics } from './broker-topics.js';
 import type { Group } from './core/group.js';
+import { hasMissed } from './group-expiry.js';
 import { partitionLag, reportedKeys } from './group-report.js';
 
 export const sampleMs = 10_000;
 
-/** A partition that has had lag, and this committed offset, in each sample since number `first`. */
+/** A partition that has been behind, with this committed offset, in each sample since number `first`. */
 interface Standing {
   readonly offset: number | undefined;
   readonly first: number;
@@ -28,6 +31,10 @@ export interface Stuck {
   sinceMs: number;
   lastedMs: number;
   hasConsumer: boolean;
+  /** True if a failed record holds up all keys of a partition. */
+  isFull: boolean;
+  /** The partitions whose unread records have expired, by the name of the topic or its retry topic. */
+  readonly missed: Map<string, number[]>;
 }
 
 export class GroupProgress {
@@ -51,7 +58,8 @@ export class GroupProgress {
       const before = this.#standing.get(group);
       const own = new Map<number, Standing>();
       for (const key of reportedKeys(group, this.#topics)) {
-        if (partitionLag(group, key, this.#topics) === 0) continue;
+        const isBehind = partitionLag(group, key, this.#topics) > 0 && holdOf(group, key) !== 'retry';
+        if (!isBehind && !hasMissed(group, key, this.#topics)) continue;
         const offset = group.offsets.get(key)?.offset;
         const known = before?.get(key);
         own.set(
@@ -67,24 +75,33 @@ export class GroupProgress {
     this.#samples++;
   }
 
-  /** Visits those that are still stuck now. `exists` is false for a group that was removed after the last sample. */
-  eachStuck(exists: (group: Group) => boolean, visit: (stuck: Stuck) => void): Sliced {
-    const samples = this.#samples;
-    return eachOf(this.#standing, ([group, partitions]) => {
-      if (!exists(group)) return;
+  /** Visits those of `groups` that are stuck now. Expired records and full consumers count at once, without samples. */
+  eachStuck(groups: Iterable<Group>, wallMs: number, visit: (stuck: Stuck) => void): Sliced {
+    return eachOf(groups, (group) => {
+      const standing = this.#standing.get(group);
       const byTopic = new Map<string, Stuck>();
-      for (const [key, { offset, first, sinceMs }] of partitions) {
-        const lastedMs = (samples - first) * sampleMs;
-        if (lastedMs < groupStuckMs || group.offsets.get(key)?.offset !== offset) continue;
-        const topic = this.#consumedTopic(group, key);
+      for (const key of new Set([...group.offsets.keys(), ...(standing?.keys() ?? [])])) {
+        const known = standing?.get(key);
+        const stands = known !== undefined && known.offset === group.offsets.get(key)?.offset;
+        const { first, sinceMs } = stands ? known : { first: this.#samples, sinceMs: wallMs };
+        const lastedMs = (this.#samples - first) * sampleMs;
         const lag = partitionLag(group, key, this.#topics);
-        if (topic === undefined || lag === 0) continue;
-        const stuck = byTopic.get(topic) ?? { group: group.name, topic, lag: 0, sinceMs, lastedMs, hasConsumer: false };
+        const hold = holdOf(group, key);
+        const isMissed = hasMissed(group, key, this.#topics);
+        const isStill = lastedMs >= groupStuckMs && lag > 0 && hold !== 'retry';
+        const topic = isStill || isMissed || hold === 'full' ? this.#consumedTopic(group, key) : undefined;
+        if (topic === undefined) continue;
+        const stuck = byTopic.get(topic) ?? newStuck(group.name, topic, sinceMs);
         byTopic.set(topic, stuck);
         stuck.lag += lag;
         stuck.sinceMs = Math.min(stuck.sinceMs, sinceMs);
         stuck.lastedMs = Math.max(stuck.lastedMs, lastedMs);
         stuck.hasConsumer ||= group.ownerOf(key) !== undefined;
+        stuck.isFull ||= hold === 'full';
+        if (!isMissed) continue;
+        const { name } = this.#topics.byId(topicIdOf(key))!;
+        if (!stuck.missed.has(name)) stuck.missed.set(name, []);
+        stuck.missed.get(name)!.push(partitionOf(key));
       }
       byTopic.forEach(visit);
     });
@@ -97,4 +114,13 @@ export class GroupProgress {
     const origin = retriedTopic(name);
     return origin !== undefined && retryTopicNames(group, origin).includes(name) ? origin : name;
   }
+}
+
+function newStuck(group: string, topic: string, sinceMs: number): Stuck {
+  return { group, topic, lag: 0, sinceMs, lastedMs: 0, hasConsumer: false, isFull: false, missed: new Map() };
+}
+
+/** What the partition's consumer has noted. A former consumer's note doesn't count. */
+function holdOf(group: Group, key: number): Hold {
+  return group.ownerOf(key) === undefined ? '' : readOffsetNote(group.offsets.get(key)?.metadata ?? '').hold;
 }

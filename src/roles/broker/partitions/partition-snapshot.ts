@@ -14,9 +14,10 @@
  *      u64 baseSequence, u64 lastSequence, u64 baseOffset, u64 endOffset, u64 appendTimestamp
  *    movers: u64 id, u64 lastSequence, u64 endOffset
  * ```
+ * `controlRange` is stored as a mover entry: `controlRangeId`, `from`, `to`. So a broker that doesn't know it keeps it.
  */
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../../base/bytes.js';
-import { partitionProducersMax, producerWindowBatches } from '../../../base/limits.js';
+import { moverProducerIdMin, partitionProducersMax, producerWindowBatches } from '../../../base/limits.js';
 import { isMoverId, type MoverState, type MoverTable } from './mover-table.js';
 import type { ProducerState, WindowBatch } from './producer-table.js';
 
@@ -25,6 +26,14 @@ const headBytes = 32;
 const producerBytes = 16;
 const batchBytes = 40;
 const moverBytes = 24;
+/** No mover has this id, because none reads topic 0. */
+const controlRangeId = moverProducerIdMin;
+
+/** The offsets in [`from`, `to`) held only control records. */
+export interface ControlRange {
+  readonly from: number;
+  readonly to: number;
+}
 
 export interface PartitionSnapshot {
   readonly trimOffset: number;
@@ -34,12 +43,16 @@ export interface PartitionSnapshot {
    * are none, or if the number is unknown.
    */
   readonly controlTail: number;
+  /** The control records after the last data record that retention has deleted, if it has deleted any such. */
+  readonly controlRange?: ControlRange | undefined;
   readonly producers: ReadonlyMap<number, ProducerState>;
   readonly movers: ReturnType<MoverTable['committed']>;
 }
 
 export function encodePartitionSnapshot(snapshot: PartitionSnapshot): Uint8Array {
-  const { trimOffset, logTimeMs, controlTail, producers, movers } = snapshot;
+  const { trimOffset, logTimeMs, controlTail, controlRange, producers } = snapshot;
+  const movers = new Map(snapshot.movers);
+  if (controlRange) movers.set(controlRangeId, { lastSequence: controlRange.from, endOffset: controlRange.to });
   let length = headBytes + movers.size * moverBytes;
   for (const { window } of producers.values()) length += producerBytes + window.length * batchBytes;
   const bytes = new Uint8Array(length);
@@ -104,7 +117,10 @@ export function decodePartitionSnapshot(bytes: Uint8Array, end: number): Partiti
     if (!isMoverId(id) || movers.has(id) || endOffset > end) return undefined;
     movers.set(id, { lastSequence, endOffset });
   }
-  return { trimOffset, logTimeMs, controlTail, producers, movers };
+  const range = movers.get(controlRangeId);
+  movers.delete(controlRangeId);
+  const controlRange = range && { controlRange: { from: range.lastSequence, to: range.endOffset } };
+  return { trimOffset, logTimeMs, controlTail, ...controlRange, producers, movers };
 }
 
 function readProducer(bytes: Uint8Array, at: number, end: number): { id: number; state: ProducerState } | undefined {

@@ -9,13 +9,15 @@
  */
 
 import { readU64, writeU64 } from '../../../base/bytes.js';
+import { isTaskdError } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import { BatchBuilder } from '../../../storage/batch/builder.js';
-import { Attribute, BatchClass, headerBytes, isControl, readHeader } from '../../../storage/batch/header.js';
+import { Attribute, BatchClass, headerBytes, isControl, readHeader, startOf } from '../../../storage/batch/header.js';
 import { type NewRecord, readRecords } from '../../../storage/batch/record.js';
 import type { PartitionLog } from '../../../storage/log/partition-log.js';
+import { headerAt } from './header-at.js';
 import type { LeaderLog } from './leader-log.js';
-import { decodePartitionSnapshot, encodePartitionSnapshot } from './partition-snapshot.js';
+import { type ControlRange, decodePartitionSnapshot, encodePartitionSnapshot } from './partition-snapshot.js';
 import { ProducerTable } from './producer-table.js';
 
 /** Types of control records, which the broker writes to a log for its own use. */
@@ -40,6 +42,7 @@ export class PartitionState {
   /** Records below this offset are to be deleted. It is the highest offset that a committed TRIM record asked for. */
   #trimOffset = 0;
   #recordsEnd = 0;
+  #controlRange: ControlRange | undefined;
   /** `log.bytesAppended` at the last snapshot. */
   #savedBytes = 0;
   #snapshotBytes = 0;
@@ -59,6 +62,16 @@ export class PartitionState {
     return this.#recordsEnd;
   }
 
+  /**
+   * The offset after the last deleted data record. A reader that is between this offset and the log's start has missed
+   * only control records. If that offset is unknown, this is the log's start.
+   */
+  get deletedEnd(): number {
+    const { logStart } = this.#log;
+    const range = this.#controlRange;
+    return range !== undefined && logStart <= range.to ? Math.min(range.from, logStart) : logStart;
+  }
+
   /** Notes that data records were appended up to `endOffset`. */
   appended(endOffset: number): void {
     this.#recordsEnd = endOffset;
@@ -70,6 +83,7 @@ export class PartitionState {
     const known = snapshot === undefined ? undefined : decodePartitionSnapshot(snapshot.bytes, snapshot.end);
     if (known !== undefined) {
       this.#trimOffset = known.trimOffset;
+      this.#controlRange = known.controlRange;
       this.producers.restore(known);
       this.#snapshotBytes = snapshot!.bytes.length;
     } else if (snapshot !== undefined) {
@@ -152,9 +166,33 @@ export class PartitionState {
     await this.#leader.trimTo(offset);
   }
 
+  /** As `moveLogStart`, for retention. Keeps `deletedEnd` exact. */
+  async expireBefore(offset: number): Promise<void> {
+    if (offset <= this.#log.logStart) return;
+    const from = await this.#recordsEndBelow(offset);
+    this.#controlRange = from < offset ? { from, to: offset } : undefined;
+    await this.moveLogStart(offset);
+  }
+
   /** Bytes appended since the last snapshot. They must be replayed when the partition is next opened. */
   get unsavedBytes(): number {
     return this.#log.bytesAppended - this.#savedBytes;
+  }
+
+  /** The offset after the last data record below `offset`. A batch that can't be read counts as data. */
+  async #recordsEndBelow(offset: number): Promise<number> {
+    let end = offset;
+    try {
+      while (end > this.#log.logStart) {
+        const header = await headerAt(this.#log, end - 1);
+        if (!isControl(header)) return end;
+        end = startOf(header);
+      }
+      return this.deletedEnd;
+    } catch (error) {
+      if (!isTaskdError(error)) throw error;
+      return end;
+    }
   }
 
   async #trim(): Promise<void> {
@@ -171,6 +209,7 @@ export class PartitionState {
     const bytes = encodePartitionSnapshot({
       trimOffset: this.#trimOffset,
       controlTail,
+      controlRange: this.#controlRange,
       ...this.producers.committedState(),
     });
     await this.#leader.saveSnapshot(committedEnd, bytes);

@@ -166,6 +166,11 @@ export class Partition {
     return Math.max(this.logStart, Math.min(this.#state.recordsEnd, this.highWatermark));
   }
 
+  /** See `PartitionState.deletedEnd`. */
+  get deletedEnd(): number {
+    return this.#state.deletedEnd;
+  }
+
   get bytes(): number {
     return this.#log.bytes;
   }
@@ -332,7 +337,7 @@ export class Partition {
       await this.#appendControl(controlRecordBatch({ type: ControlRecord.NO_OP }), true);
       return this.maintain();
     }
-    await this.#state.moveLogStart(Math.min(start, this.highWatermark));
+    await this.#state.expireBefore(Math.min(start, this.highWatermark));
   }
 
   /** Applies the topic's settings immediately. They affect existing records too. */

@@ -1,17 +1,12 @@
 /** Reads what Raft must know about a log on disk: its start, where its terms end, and its voters. */
-import { type BatchHeader, readHeader, startOf } from '../../../storage/batch/header.js';
+import { startOf } from '../../../storage/batch/header.js';
 import type { PartitionLog } from '../../../storage/log/partition-log.js';
 import type { LogStart } from '../../../storage/raft/messages.js';
+import { headerAt } from '../partitions/header-at.js';
 import { type BatchEntry, entriesIn, entryOf, type Members, membershipOf } from './entries.js';
 
 /** Size of one read. The log of an idle partition has only one small batch per term, so one read covers many terms. */
 const stepBytes = 32 * 1024;
-
-/** Returns the header of the batch that holds `offset`. */
-async function headerAt(log: PartitionLog, offset: number): Promise<BatchHeader> {
-  const [bytes] = await log.read(offset, 1);
-  return readHeader(bytes!, 0) as BatchHeader;
-}
 
 /** Returns the start of the batch that holds `offset`, or `offset` if the log ends there. */
 export async function batchStart(log: PartitionLog, offset: number): Promise<number> {

@@ -99,7 +99,7 @@ const topics: GroupTopics = {
   byId: (id) => (id === topicId ? info : undefined),
   has: (id) => id === topicId,
   ends: (_topicId, partition) =>
-    partition === notServing ? undefined : { start: 0, end: 1_000, recordsEnd: 1_000, logEnd: 1_001 },
+    partition === notServing ? undefined : { start: 0, deletedEnd: 0, end: 1_000, recordsEnd: 0, logEnd: 1_001 },
   offsetForTime: () => Promise.resolve(0),
 };
 

@@ -1,8 +1,8 @@
 import { ErrorCode, isTaskdError, Retry } from '../../../../src/base/errors.js';
 import { partitionKey } from '../../../../src/base/partition-key.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { offsetsKeptMs } from '../../../../src/roles/broker/groups/coordinator.js';
 import { groupRemoved } from '../../../../src/roles/broker/groups/core/group-record.js';
+import { offsetsKeptMs } from '../../../../src/roles/broker/groups/group-expiry.js';
 import { cases } from '../../../support/cases.js';
 import t from '../../../support/tap.js';
 import { CoordinatorRig, topicId } from './coordinator-rig.js';

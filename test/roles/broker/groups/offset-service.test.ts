@@ -17,7 +17,7 @@ t.test('a reset stores no offsets for a topic that is deleted during the lookup 
     named: () => topic,
     byId: () => (isDeleted ? undefined : topic),
     has: () => !isDeleted,
-    ends: () => ({ start: 0, end: 10, recordsEnd: 10, logEnd: 10 }),
+    ends: () => ({ start: 0, deletedEnd: 0, end: 10, recordsEnd: 10, logEnd: 10 }),
     offsetForTime: () =>
       new Promise((resolve) => {
         found = resolve;

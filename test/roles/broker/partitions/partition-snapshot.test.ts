@@ -112,3 +112,8 @@ t.test('a table restored from a snapshot has the committed state and nothing els
   );
   t.end();
 });
+
+t.test('partition snapshot: a range of control records is kept apart from the movers', async (t) => {
+  const withRange = { ...snapshot, controlRange: { from: 40, to: 43 } };
+  t.strictSame(decodePartitionSnapshot(encodePartitionSnapshot(withRange), 120), withRange);
+});
