@@ -19,6 +19,8 @@ export const labelsMax: number = catalogue.labels.max!;
 const labelNameBytesMax = 64;
 const labelValueBytesMax = 128;
 export const mapItemsMax = 1_000_000;
+/** How long a map whose parts have all ended waits for its next item. */
+export const itemsWaitMs = 60_000;
 /** Maximum size of a run's key (`RunPolicy.key`), and of an idempotency key. */
 export const runKeyBytesMax: number = catalogue.key.max!;
 export const idempotencyMsMax: number = catalogue.idempotencyMs.max!;

@@ -139,6 +139,7 @@ t.test('a program adds a jobSet, drops it, and gives the job back to its task, a
     t.match(await problemsIn(stage), [{ kind: 'scheduleDiffers', reason: { code: 'storedBySet', set: 'web' } }]);
 
     await jobs.update(app, 'tick', { set: null });
+    await jobs.update(app, 'tick', { set: null });
     await stage.elapse(2_000);
     t.same([(await jobs.get(app, 'tick')).zone, await problemsIn(stage)], ['Asia/Tokyo', []]);
     t.same([gapsOf(fires), fires.length >= 18], [[1_000], true]);
@@ -248,3 +249,14 @@ t.test('an HTTP worker brings the schedules of its own tasks, and no other jobs'
   await login({ tasks: { p: {} } });
   t.match(await server.ask('GET', '/apps/a/jobs/p'), { status: 404 });
 });
+
+t.test('a paused job stays paused if its worker brings it back after a removal', (t) =>
+  onStage(async (stage) => {
+    const { jobs } = stage.client;
+    await start(stage, [daily('j')]);
+    await jobs.pause(app, 'j');
+    await jobs.remove(app, 'j');
+    await stage.elapse(1_000);
+    t.match(await jobs.get(app, 'j'), { paused: true });
+  }),
+);

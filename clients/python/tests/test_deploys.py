@@ -42,6 +42,7 @@ def test_a_run_by_name_gets_the_idempotency_key(
     with worker:
         assert client.result(second, timeout=60) == asyncio.run(awaited(second)) == charge.run("a") == first
         assert client.result(second, timeout=0) == client.get(second).duplicate_of == first
+        assert [*client.watch(second)][-1].run.id == first
         assert [client.result(each, timeout=60) for each in keyless] == keyless
 
 

@@ -8,6 +8,7 @@ export interface Target {
   readonly state: RunState;
   readonly parent: string | undefined;
   readonly replayOf: string | undefined;
+  readonly duplicateOf?: string | undefined;
   readonly originals?: readonly string[] | undefined;
   /** The run may have done something that it would undo if it were cancelled. */
   readonly hasBegun: boolean;
@@ -25,6 +26,7 @@ export function targetOf({
   parts,
   caller,
   replayOf,
+  duplicateOf,
   originals,
   startedMs,
   isErased,
@@ -34,7 +36,7 @@ export function targetOf({
   const isWaiting = state === 'SCHEDULED' || state === 'READY';
   const hasBegun = !isWaiting || startedMs > 0 || parts !== undefined || replayOf !== undefined;
   const parent = part?.parent ?? caller;
-  const target = { id, app, state, parent, replayOf, originals, hasBegun, isErased: isErased === true };
+  const target = { id, app, state, parent, replayOf, duplicateOf, originals, hasBegun, isErased: isErased === true };
   if (mayUndo) return { ...target, hasBegun: true, mayUndo };
   return isUndoIncomplete ? { ...target, isUndoIncomplete } : target;
 }

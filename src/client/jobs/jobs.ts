@@ -288,6 +288,14 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
           throw new TaskdError(ErrorCode.CONFLICT, message);
         }
         if (definition === undefined) return job;
+        // A write would take the job from its task, which the first such update has given it to.
+        if (
+          !job.set &&
+          Object.entries(definition).every(
+            ([setting, value]) => value === undefined || (setting === 'set' && value === null),
+          )
+        )
+          return job;
         try {
           const changed = task ? await changedToTask(job, definition, task, this.#codec) : changedJob(job, definition);
           const record = jobPut(0, name, changed, this.#codec);

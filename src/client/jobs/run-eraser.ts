@@ -110,6 +110,13 @@ export class RunEraser {
     }
   }
 
+  /** Like `find`. For a duplicate, it adds the run that has executed in its place, if that is still kept. */
+  async findWithFirst(id: string): Promise<Target[]> {
+    const run = await this.find(id);
+    const first = run.duplicateOf === undefined ? undefined : await unlessNotFound(this.find(run.duplicateOf));
+    return first === undefined ? [run] : [run, first];
+  }
+
   /**
    * `read` returns the runs to erase, in their current state. It is called again while they compensate. Resolves with the
    * number of those that are spared.

@@ -86,6 +86,7 @@ export class RunWatch {
 
   async *events(options: WatchOptions, stop: AbortSignal): Events {
     let run = await this.#inTurn(() => this.#runs.find(this.#id), stop);
+    if (run.duplicateOf !== undefined) return yield* this.#ofFirst(run.duplicateOf, options, stop);
     const { from } = options;
     const { output, linesOffset } = await this.#inTurn(() => openOutput(this.#sources, run, options, stop), stop);
     if (linesOffset !== undefined) this.#log = new LogReader(this.#sources, this.#id, linesOffset);
@@ -123,9 +124,14 @@ export class RunWatch {
         endRound();
       }
     }
+    if (run.duplicateOf !== undefined) return yield* this.#ofFirst(run.duplicateOf, options, stop);
     yield* this.#storedOutput(output, run, stop);
     yield* this.#lastLines(run, stop);
     yield { type: 'end', run: await this.#runs.result(this.#id, { signal: stop }) };
+  }
+
+  #ofFirst(id: string, options: WatchOptions, stop: AbortSignal): Events {
+    return new RunWatch(this.#sources, this.#runs, id).events(options, stop);
   }
 
   /** Yields at least the values that `run` counts. */

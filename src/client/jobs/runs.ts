@@ -42,6 +42,7 @@ import { itemsDigest } from '../../model/values/items-digest.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { findRun, getRun } from '../../net/wire/methods.js';
 import { parseFailureId } from './failures.js';
+import { firstRunAfter } from './first-run.js';
 import { hurry } from './hurry.js';
 import { KeyTurns } from './key-turns.js';
 import { formatOfRun } from './known-classes.js';
@@ -529,7 +530,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async cancel(id: string, options: CancelOptions = {}): Promise<Run> {
     checkOptions(options, 'runs.cancel', cancelNames);
     checkBoolean(options.force, 'force');
-    return this.cancelIn(id, undefined, options.force);
+    return this.cancelIn(id, undefined, options.force).catch(async (error: unknown) =>
+      this.cancelIn(await firstRunAfter(this.#sources, id, error), undefined, options.force),
+    );
   }
 
   /**
@@ -573,7 +576,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async erase(id: string, options: EraseOptions = {}): Promise<Erased> {
     checkOptions(options, 'runs.erase', eraseNames);
     checkBoolean(options.force, 'force');
-    return completed(await this.erasing((eraser) => eraser.erase(async () => [await eraser.find(id)]), options));
+    return completed(await this.erasing((eraser) => eraser.erase(() => eraser.findWithFirst(id)), options));
   }
 
   /** Drops the arguments that this client keeps of its submissions. @internal */

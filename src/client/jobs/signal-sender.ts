@@ -11,6 +11,7 @@ import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, awaitSignal } from '../../net/wire/methods.js';
 import { needsArtifact } from '../artifacts/large-payloads.js';
+import { firstRunAfter } from './first-run.js';
 import { KeyTurns, type Turn } from './key-turns.js';
 import type { ReplyTicket } from './replies.js';
 import type { RunSources } from './run-lookup.js';
@@ -104,7 +105,11 @@ export class SignalSender {
       turn = turns.take(String(shard), deadline);
       entry.end();
       const sending = { ...call, message, deadline, turn };
-      return await (isByKey ? this.#byKey(target, sending) : this.#byId(target, sending));
+      return await (isByKey
+        ? this.#byKey(target, sending)
+        : this.#byId(target, sending).catch(async (error: unknown) =>
+            this.#byId(await firstRunAfter(this.#sources, target, error), sending),
+          ));
     } finally {
       entry.end();
       turn?.end();

@@ -4,6 +4,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { letSend } from '../../link/producer/producer.js';
 import type { App, Schedulers, Stored } from '../../link/schedulers.js';
 import type { Submission } from '../../model/job-definition.js';
+import { itemsWaitMs } from '../../model/policy-rules.js';
 import type { DescribedSubmitted, FinalState, Submitted } from '../../model/run.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../../net/wire/fields.js';
@@ -249,13 +250,17 @@ export class Submitter {
    */
   map(appName: string, record: taskd.RunSubmit.$Properties, items: readonly Uint8Array[]): Promise<Submitted> {
     return this.#schedulers.changeApp(appName, { verb: 'submit', create: true }, async (app, deadline) => {
+      const sinceMs = this.#clock.wallMs();
       let submitted = await this.#submit(app, record, deadline);
       if (submitted.isDuplicate) {
         const resumes = parseRunId(submitted.id).run;
         const lacking = await this.#lackingMap(app, resumes, record, items.length, deadline);
         if (lacking === undefined) return submitted;
-        if (lacking.state === taskd.RunState.DEAD)
-          submitted = { ...(await this.#submit(app, { ...record, resumes }, deadline)), isDuplicate: true };
+        if (lacking.endedMs) {
+          const { id } = await this.#submit(app, { ...record, resumes }, deadline);
+          if (id === submitted.id) throw deadMap(id, "it can't be replayed any more, so use another idempotency key");
+          submitted = { id, isDuplicate: true };
+        }
       }
       const { run: parent } = parseRunId(submitted.id);
       const store = (given: Uint8Array, part: number): Promise<Stored> =>
@@ -265,13 +270,17 @@ export class Submitter {
         await Promise.all(items.slice(from, from + size).map((given, i) => store(given, from + i)));
         deadline.renew();
       }
+      // The scheduler ignores the items of a map that it has given up.
+      const isSlow = this.#clock.wallMs() - sinceMs >= itemsWaitMs;
+      if (isSlow && (await this.#lackingMap(app, parent, record, items.length, deadline))?.endedMs)
+        throw deadMap(submitted.id, 'repeat the call with the same idempotency key, or map the missing items anew');
       return submitted;
     });
   }
 
   /**
-   * Returns `run`, the parent of an earlier `runs.map`, if it is unfinished, or has died for lack of items. Rejects with CONFLICT if `run` is not a map of `count` items, or if it
-   * lacks items and was begun with another list than `record`.
+   * Returns `run`, the parent of an earlier `runs.map`, if it is unfinished, or has died for lack of items. Rejects with
+   * CONFLICT if `run` is not a map of `count` items, or if it lacks items and was begun with another list than `record`.
    */
   async #lackingMap(
     { shard, jobsTopicId }: App,
@@ -289,7 +298,11 @@ export class Submitter {
       const remedy = 'pass the same items in the same order, or cancel that run and use another idempotency key';
       throw new TaskdError(ErrorCode.CONFLICT, `${problem}: ${remedy}`);
     }
-    if (total === count) return !answer.run!.endedMs || digest?.length ? answer.run! : undefined;
+    if (total === count) {
+      const { state, endedMs, links } = answer.run!;
+      const hasDied = state === taskd.RunState.DEAD && links!.parts!.succeeded! + links!.parts!.failed! < count;
+      return !endedMs || hasDied ? answer.run! : undefined;
+    }
     const what = total == null ? 'is not a map' : `has ${total} items, not ${count}`;
     const message = `run ${formatRunId(shard, run)} has this idempotency key and ${what}: pass the same items as before, or use another idempotency key`;
     throw new TaskdError(ErrorCode.CONFLICT, message);
@@ -322,6 +335,9 @@ export class Submitter {
     return storing;
   }
 }
+
+const deadMap = (id: string, remedy: string): TaskdError =>
+  new TaskdError(ErrorCode.CONFLICT, `the map ${id} has died before all its items had arrived: ${remedy}`);
 
 const turnKey = (appName: string, key: string): string => JSON.stringify([appName, key]);
 

@@ -1,7 +1,7 @@
 /** A run that is submitted by name gets its task's idempotency key and its deadline to start. */
 import { ErrorCode } from '../../../src/client/client.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { NonRetryable, task } from '../../../src/worker/worker.js';
+import { NonRetryable, type TaskContext, task } from '../../../src/worker/worker.js';
 import { onStage, type Stage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
@@ -30,11 +30,40 @@ t.test("a duplicate doesn't execute, isn't a dead letter, and gives the first ru
       [ids[0], ids[1], ids[0], ids[0], ids[1]],
     );
     t.same(charged, ['a', 'b']);
-    t.match(await client.runs.get(ids[2]!), { state: 'CANCELLED', duplicateOf: ids[0], labels: { order: 'a' } });
+    const { state, duplicateOf, labels, arguments: kept } = await client.runs.get(ids[2]!);
+    t.same([state, duplicateOf, labels, kept.length], ['CANCELLED', ids[0], undefined, 0]);
     t.same(await client.dead.list(app), []);
     await stage.outage(1_000);
     t.same(await client.submit(charge, 'a'), { id: ids[0], isDuplicate: true });
     t.match(await client.runs.result(ids[4]!), { value: 2 });
+  }),
+);
+
+t.test('the id of a duplicate stands for the first run, also in a signal that comes before it is known as one', (t) =>
+  onStage(async (stage) => {
+    const { runs } = stage.client;
+    const run = async (_: string, { waitFor, emit }: TaskContext) => {
+      for (;;) await emit((await waitFor('go'))!.value);
+    };
+    const { submit, start } = shop(stage, { run });
+    const [first, second] = [await submit('a'), await submit('a')];
+    await runs.signal(second, 'go', 1, { idempotencyKey: 'once' });
+    await runs.signal(first, 'go', 2);
+    const seen: unknown[] = [];
+    const watching = (async () => {
+      for await (const event of runs.watch(second)) if (event.type === 'output') seen.push(event.value);
+    })();
+    await start();
+    await stage.elapse(5_000);
+    await stage.outage(1_000);
+    await runs.signal(second, 'go', 1, { idempotencyKey: 'once' });
+    await runs.signal(second, 'go', 3);
+    await stage.elapse(5_000);
+    t.equal((await runs.cancel(second)).id, first);
+    await watching;
+    t.same(seen, [1, 2, 3]);
+    await runs.erase(second);
+    t.match(await runs.get(first), { isErased: true });
   }),
 );
 

@@ -35,3 +35,21 @@ t.test('the map ends and says so, and the same call completes it', (t) =>
     t.same(await stage.client.dead.list('a'), []);
   }),
 );
+
+t.test('a repeat completes a map that was replayed in vain, and is refused after a purge', async (t) => {
+  for (const isPurged of [false, true]) {
+    await onStage(async (stage) => {
+      const { runs, dead } = stage.client;
+      const id = await begun(stage);
+      await stage.worker({ part() {}, sum: () => 'all' });
+      await runs.result(id);
+      const { id: replay } = await dead.replay(id);
+      t.match(await runs.result(replay), { state: 'DEAD' });
+      await t.rejects(runs.map('a', { ...map, items: items.toReversed() }), { message: /other items/ });
+      if (isPurged) await dead.purge(replay);
+      const again = runs.map('a', map);
+      if (isPurged) await t.rejects(again, { code: ErrorCode.CONFLICT, message: /use another idempotency key/ });
+      else t.match(await runs.result((await again).id), { value: 'all' });
+    });
+  }
+});

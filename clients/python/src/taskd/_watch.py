@@ -98,6 +98,9 @@ def watch(
 
     while True:
         run = run_of((yield Request("GET", path, repeatable=True)))
+        if run.duplicate_of:
+            yield from watch(run.duplicate_of, cursor, start, children=children)
+            return
         # The lines of an attempt come after RUNNING, and before the next state.
         if run.state != "RUNNING":
             yield from output.so_far(run)

@@ -119,8 +119,12 @@ export class JobMachine {
     // Cancel the newest run first. In the opposite order, each cancellation would needlessly make the job's next run
     // READY.
     for (const id of job.liveRuns()) this.#runs.stops.cancelWaiting(id, offset, appendMs);
-    if (wasInForce) this.#release(job);
-    jobs.delete(job);
+    // A worker may bring the job back at once, and that must not end its pause.
+    if (wasInForce && job.isDeclared && job.paused) this.retire(job);
+    else {
+      if (wasInForce) this.#release(job);
+      jobs.delete(job);
+    }
     if (wasInForce) this.#state.accept(offset);
     else this.#state.refuse(offset, ErrorCode.NOT_FOUND, `there is no job ${name}`);
     return true;

@@ -691,6 +691,9 @@ export class RunCreator {
     if (refusal === undefined) this.#setPolicy(row, index);
     runs.policies.release(index);
     const { map = false, parts = 0 } = runs.policyOf(row) ?? {};
+    // Its replays need this record too, for the digest of the items.
+    if (map && this.#state.rules >= replayRulesDefaults && runs.arguments.get(row) === 0)
+      runs.setArgumentsAt(row, runs.id.get(row));
     if (map) this.#adopt(new PartGroup(runs.id.get(row), parts, processor, []), row, appendMs);
     return refusal;
   }

@@ -101,6 +101,23 @@ export class RunEnds {
     if (excess !== 0) this.#drop(excess, cause, appendMs);
   }
 
+  /**
+   * Ends a run that has not begun, because the run `first` has its idempotency key. That one gets its signals. It keeps no
+   * arguments, so an erasure of `first` leaves no copy.
+   */
+  endAsDuplicate(row: number, first: number, cause: number, appendMs: number): void {
+    const { runs, journals } = this.#state;
+    const heir = runs.find(first);
+    if (journals.of(row)?.inbox !== undefined && heir !== 0 && runs.isLive(heir) && !runs.isErased(heir)) {
+      this.#unread.handOver(row, heir);
+      this.#steps.deliver(heir, appendMs);
+    }
+    this.#memory.freeArguments(row);
+    // That record has no arguments.
+    runs.setArgumentsAt(row, cause);
+    this.end(row, RunState.CANCELLED, cause, appendMs);
+  }
+
   /** Drops the values in the row of an erased run that has ended. `offset` is the record that is being replayed. */
   strip(row: number, offset: number, appendMs: number): void {
     const { runs, queues, journals, pastAttempts, relations, erasures } = this.#state;

@@ -1,3 +1,4 @@
+import { itemsWaitMs } from '../../../../model/policy-rules.js';
 import { replayRulesDefaults } from '../../../../model/replay-rules.js';
 import { MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -17,8 +18,6 @@ const { RecordType } = taskd;
 const unbornMax = 10_000;
 /** While memory is low, a parent isn't split while this many runs of its processor are ready: the workers have enough. */
 const readyMax = 5_000;
-/** How long a map whose parts have all ended waits for its next item. */
-const itemsWaitMs = 60_000;
 
 type State = FixedState & Tables<'windDowns' | 'ownership'>;
 

@@ -4,6 +4,7 @@
  */
 
 import { replayRulesMailbox } from '../../../../model/replay-rules.js';
+import { inboxSignalsMax, stepBytesMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
 import { deadConversationRefusal } from './dead-conversations.js';
@@ -51,6 +52,20 @@ export class UnreadSignals {
     journals.facts.countUnread(row, unread.length);
     if (unread.length > 0) observer?.warned(row, warningOf(unread, runs.isDeadLetter(row)));
     if (receipts.size > 0) for (const { at } of [...read, ...unread]) receipts.update(at, {});
+  }
+
+  /** Moves the inbox of a run that has not begun to the unfinished run in `heir`, unless that would exceed its limits. */
+  handOver(row: number, heir: number): void {
+    const { journals, receipts } = this.#state;
+    const { inbox, bytes, signalKeys } = journals.of(row) ?? {};
+    if (inbox === undefined) return;
+    const journal = journals.ensure(heir);
+    if ((journal.inbox?.length ?? 0) + inbox.length > inboxSignalsMax || journal.bytes + bytes! > stepBytesMax) return;
+    fill(journal, inbox);
+    journal.inbox!.sort(byArrival);
+    for (const key of signalKeys ?? []) (journal.signalKeys ??= new Set()).add(key);
+    if (receipts.size > 0) for (const { at } of inbox) receipts.update(at, { run: journals.firstId(heir) });
+    journals.ensure(row).filterInbox(() => false);
   }
 
   /** Gives the run an empty journal, whose inbox has all signals that it has not read. */

@@ -106,12 +106,19 @@ export class RunPreparer {
       return true;
     }
     if (bits & Bit.idempotencyKey && !this.#takeKey(row, task!, message, appendMs)) return false;
-    if (message.error !== '' || message.keyHolder != null) {
+    if (message.error === '' && message.keyHolder != null) {
+      waiting.stopWaiting(row);
+      // It needs no mark, because it keeps nothing that a search should find.
+      changeSpec(this.#state, row, { inherited: this.#state.specs.at(runs.spec.get(row)).inherited | bits });
+      this.#machine.ends.endAsDuplicate(row, message.keyHolder, offset, appendMs);
+      return true;
+    }
+    if (message.error !== '') {
       // An erasure must find the run's arguments.
       const labelsBit = rules < replayRulesDefaults ? 0 : bits & message.computed & Bit.labels;
       waiting.stopWaiting(row);
       if (labelsBit !== 0) this.#give(row, task!, labelsBit, message, noPolicy);
-      this.#machine.ends.end(row, message.error === '' ? RunState.CANCELLED : RunState.DEAD, offset, appendMs);
+      this.#machine.ends.end(row, RunState.DEAD, offset, appendMs);
       return true;
     }
     const before = runs.policyOf(row) ?? noPolicy;
