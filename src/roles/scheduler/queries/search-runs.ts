@@ -30,6 +30,10 @@ import { wholeRunView } from './run-view.js';
 /** Limits the records that are in memory at once. Each run has up to two of 64 KiB. */
 const roundRunsMax = 250;
 const roundsMax = 40;
+/** A page's first round with values reads this many runs, because their sizes are not known yet. */
+const firstRunsMax = 8;
+/** Each later one reads at most this many times the runs before it, because older runs may be larger. */
+const growthMax = 4;
 /** No round begins later than this after the first. */
 const pageMsMax = 100;
 const lineBreak = Buffer.from('\n');
@@ -127,6 +131,7 @@ async function pageOf(
   const runs: taskd.FoundRun.$Properties[] = [];
   let before = boundIn(shard, request.before as taskd.RunPosition | null);
   let bytes = 0;
+  let read = 0;
   let hasHidden = false;
   const pageUntil = (next: Position | undefined): Page => ({
     runs,
@@ -135,9 +140,12 @@ async function pageOf(
     hasHidden: hasHidden && filter.parents.length > 0,
   });
   for (let round = 1; ; round++) {
-    const wanted = Math.min(roundRunsMax, text === undefined ? countMax - runs.length : roundRunsMax);
+    const missing = text === undefined ? countMax - runs.length : roundRunsMax;
+    const wanted = Math.min(roundRunsMax, missing, request.withPayloads ? fittingRuns(read, bytes) : missing);
+    if (wanted === 0) return pageUntil(before);
     const step = driver.core.search.step(query, before, wanted);
     hasHidden ||= step.hasHidden;
+    read += step.runs.length;
     for (const view of await viewsOf(driver, apps, step.runs, request.withPayloads || text !== undefined)) {
       if (text === undefined || (!view.isErased && text.isIn(textOf(view)))) {
         if (!request.withPayloads) view.arguments = view.result = null;
@@ -152,6 +160,12 @@ async function pageOf(
     if (step.next === undefined || isOver || clock.monotonicMs() >= endMs) return pageUntil(step.next);
     before = step.next;
   }
+}
+
+/** Estimates how many more runs fill a page, to which the `read` runs so far have added `bytes`. */
+function fittingRuns(read: number, bytes: number): number {
+  if (read === 0) return firstRunsMax;
+  return Math.min(growthMax * read, Math.max(0, Math.floor((read * (historyPageBytes - bytes)) / bytes)));
 }
 
 /** Returns the bound below which the runs of `shard` are below `before`. */

@@ -117,3 +117,22 @@ t.test("a scheduler that can't check its log does not search", async (t) => {
   await t.rejects(ask({}), { code: ErrorCode.NOT_READY });
   await t.rejects(ask({ filter: { states: [taskd.RunState.READY] } }), { code: ErrorCode.NOT_READY });
 });
+
+t.test('a search reads few more large values than it returns', async (t) => {
+  const { rig, runs, shard, ask } = await start(t);
+  const ids: string[] = [];
+  for (const size of [...range(80).map(() => 50_000), ...range(5).map(() => 10)]) {
+    ids.unshift((await runs.submit('books', { processor: 'large', arguments: 'x'.repeat(size) })).id);
+  }
+  const { records } = rig.scheduler!.shardSet!.drivers[shard]!;
+  const all = records.all.bind(records);
+  for (const filter of [{ processor: 'large' }, { text: 'xxx' }]) {
+    let reads = 0;
+    records.all = (offsets) => {
+      reads += offsets.filter((offset) => offset >= 0).length;
+      return all(offsets);
+    };
+    t.strictSame((await pagesOf(ask, { filter, withPayloads: true })).flat(), ids);
+    t.ok(reads < 1.5 * ids.length, `${reads} reads`);
+  }
+});
