@@ -44,7 +44,7 @@ function firstColumns(jobs: readonly Job[]): Column<Job>[] {
     ['APP', (job) => job.app],
     ['NAME', (job) => job.name],
     ['PROCESSOR', (job) => job.processor],
-    [jobs.some((job) => job.everyMs ?? job.afterEndMs ?? job.after) ? 'SCHEDULE' : 'CRON', scheduleText],
+    [jobs.some(hasOtherTrigger) ? 'SCHEDULE' : 'CRON', scheduleText],
     ['ZONE', (job) => (job.cron === '' && job.calendars === undefined && !job.onlyWorkdays ? '-' : job.zone || 'UTC')],
   ];
 }
@@ -57,8 +57,11 @@ export function scheduleText(job: Job): string {
 /** The job's dialect, or '' if it is that of crontab. */
 const foreignDialect = ({ dialect }: Job): string => (dialect === 'quartz' || dialect === 'spring' ? dialect : '');
 
+const noSettings: Readonly<Record<string, string>> = {};
+const hasOtherTrigger = (job: Job): boolean => (job.everyMs ?? job.afterEndMs ?? job.after) !== undefined;
+
 function triggerText(job: Job): string {
-  const { every, afterEnd, after } = shownSettings(policyOf(job), 0);
+  const { every, afterEnd, after } = hasOtherTrigger(job) ? shownSettings(policyOf(job), 0) : noSettings;
   if (every !== undefined) return `every ${every}`;
   if (afterEnd !== undefined) return `${afterEnd} after end`;
   if (after !== undefined) return `after ${job.afterAny ? 'any of ' : ''}${after}`;

@@ -11,19 +11,25 @@ export function shownInstant(ms: number, nowMs: number): string {
   return `${new Date(ms).toISOString().replace('.000Z', 'Z')} (${distance(ms, nowMs)})`;
 }
 
+/** By zone. Making a format costs far more than using it. */
+const formats = new Map<string, Intl.DateTimeFormat>();
+
 /** The local time in `zone`: `Fri 2030-02-01 03:00:00`. */
 export function wallTime(ms: number, zone: string): string {
-  const format = new Intl.DateTimeFormat('en-GB', {
-    timeZone: zone,
-    hourCycle: 'h23',
-    weekday: 'short',
-    year: 'numeric',
-    month: '2-digit',
-    day: '2-digit',
-    hour: '2-digit',
-    minute: '2-digit',
-    second: '2-digit',
-  });
+  const format =
+    formats.get(zone) ??
+    new Intl.DateTimeFormat('en-GB', {
+      timeZone: zone,
+      hourCycle: 'h23',
+      weekday: 'short',
+      year: 'numeric',
+      month: '2-digit',
+      day: '2-digit',
+      hour: '2-digit',
+      minute: '2-digit',
+      second: '2-digit',
+    });
+  formats.set(zone, format);
   const parts = Object.fromEntries(format.formatToParts(ms).map(({ type, value }) => [type, value]));
   const { weekday, year, month, day, hour, minute, second } = parts;
   return `${weekday} ${year}-${month}-${day} ${hour}:${minute}:${second}`;

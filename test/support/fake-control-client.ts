@@ -208,6 +208,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
     jobs: {
       ...({} as ControlClient['jobs']),
       put: answer('jobs.put', job),
+      putAll: answer('jobs.putAll', [job]),
       get: answer('jobs.get', job),
       list: answer('jobs.list', [job]),
       pause: answer('jobs.pause', job),

@@ -220,6 +220,20 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     return syncJobs(this.#syncTarget(appName), definitions, options, unscheduled);
   }
 
+  /**
+   * Like `put` for each of the jobs, but makes all changes or none. Returns the jobs in the same order. Returns
+   * undefined, and changes nothing, if they are too large for one record. @internal
+   */
+  async putAll(appName: string, definitions: ReadonlyMap<string, JobDefinition>): Promise<Job[] | undefined> {
+    const records = [...definitions].map(([name, job]) => jobPut(0, name, job, this.#codec));
+    const jobs = await this.#changeAll(appName, records, []);
+    return jobs?.map((job, i) => {
+      const name = records[i]!.name!;
+      if (job === undefined) throw new TaskdError(ErrorCode.SUPERSEDED, `job ${name} was removed in the meantime`);
+      return this.#warned(job, scheduleWarning(definitions.get(name)!));
+    });
+  }
+
   #syncTarget(appName: string): SyncTarget {
     return {
       codec: this.#codec,
@@ -228,33 +242,36 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       list: () => needing('manage', this.list(appName)),
       put: (record) => this.#store(appName, record),
       remove: (name) => this.remove(appName, name),
-      change: (puts, removals) =>
-        this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, (app, deadline) =>
-          this.#changeAll(app, puts, removals, deadline),
-        ),
+      change: async (puts, removals) => (await this.#changeAll(appName, puts, removals)) !== undefined,
     };
   }
 
-  /** See `SyncTarget.change`. */
+  /** Like `SyncTarget.change`, but returns the job of each record, if it still exists, or undefined instead of false. */
   async #changeAll(
-    app: App,
+    appName: string,
     records: taskd.JobPut.$Properties[],
     removals: taskd.JobVersion.$Properties[],
-    deadline: Deadline,
-  ): Promise<boolean> {
-    if (records.length + removals.length > batchJobsMax) return false;
-    const puts = await inTurns(records, async (record) =>
-      needsArtifact(record) ? needing('manage', this.#payloads.stored(app, record, deadline)) : record,
-    );
-    const value = taskd.JobsProposed.encode({ appId: app.appId, puts, removals }).finish();
-    if (value.length > batchBytesMax) return false;
-    const stored = { app, deadline, ...(await this.#log.append(app, taskd.RecordType.JOBS_PROPOSED, value, deadline)) };
-    // Each of these calls waits for the answer to the whole record, and then for the workers that its job's limits concern.
-    await inTurns([...puts, ...removals.slice(0, 1)], async ({ name }) => {
-      await unlessNotFound(this.#decided(name!, stored));
-      deadline.renew();
+  ): Promise<(Job | undefined)[] | undefined> {
+    if (records.length + removals.length > batchJobsMax) return undefined;
+    return this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, async (app, deadline) => {
+      const puts = await inTurns(records, async (record) =>
+        needsArtifact(record) ? needing('manage', this.#payloads.stored(app, record, deadline)) : record,
+      );
+      const value = taskd.JobsProposed.encode({ appId: app.appId, puts, removals }).finish();
+      if (value.length > batchBytesMax) return undefined;
+      const stored = {
+        app,
+        deadline,
+        ...(await this.#log.append(app, taskd.RecordType.JOBS_PROPOSED, value, deadline)),
+      };
+      // Each of these calls waits for the answer to the whole record, and then for the workers that its job's limits concern.
+      const jobs = await inTurns([...puts, ...removals.slice(0, 1)], async ({ name }) => {
+        const job = await unlessNotFound(this.#decided(name!, stored));
+        deadline.renew();
+        return job;
+      });
+      return jobs.slice(0, puts.length);
     });
-    return true;
   }
 
   /**

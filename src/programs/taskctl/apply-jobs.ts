@@ -16,10 +16,15 @@ import { planCron } from '../../timer/cron-plan.js';
 import { ambiguity } from '../../timer/cron-warnings.js';
 import { ExitCode, exitCodeOf } from '../exit-codes.js';
 import type { JobFileEntry } from './job-file.js';
-import { type JobAddress, jobKey, upstreamFirst, upstreamOf } from './job-order.js';
+import { inBatches, type JobAddress, jobKey, upstreamFirst, upstreamOf } from './job-order.js';
 import { appName, checkZone, findJob, newName, processorName } from './new-names.js';
 
 const unchanged = 'nothing was changed';
+/** Maximum number of jobs that are checked at the same time. */
+const checksMax = 128;
+
+/** The checks that a calendar or a budget exists, which many jobs share. */
+type Checks = Map<string, Promise<void>>;
 
 /** A job's place in the graph of dependencies. */
 interface Links {
@@ -33,51 +38,78 @@ interface Step extends Links {
   readonly app: string;
   readonly name: string;
   readonly before: Job | undefined;
-  apply(): Promise<Job>;
+  readonly definition: JobDefinition;
 }
 
 /**
- * Checks all jobs before it changes the first one. If a change fails anyway, restores the jobs that were already
- * changed.
+ * Checks all jobs before it changes the first one. The jobs of an app are changed together, as by `jobs.sync`. If the
+ * file needs several such changes and one fails, restores the jobs that were already changed.
  */
 export async function applyJobs(client: ControlClient, entries: readonly JobFileEntry[]): Promise<Job[]> {
-  const steps: Step[] = [];
-  for (const entry of entries) steps.push(await at(entry.place, unchanged, () => check(client, entry)));
-  // Apply each job after the jobs that it depends on. Suppose that B runs after A, and the file reverses this. If A
+  const steps = await checkAll(client, entries);
+  // Apply no job before the jobs that it depends on. Suppose that B runs after A, and the file reverses this. If A
   // were changed first, each job would depend on the other, and the server would refuse that cycle.
   const ordered = upstreamFirst(steps);
   const graph = new Map<string, Links | undefined>();
   for (const step of ordered) await at(step.place, unchanged, () => checkLinks(client, graph, step));
   const jobs = new Map<Step, Job>();
-  for (const step of ordered) {
+  const put = async (batch: readonly Step[]): Promise<void> => {
+    const { app, place } = batch[0]!;
+    let stored: Job[] | undefined;
     try {
-      jobs.set(step, await step.apply());
+      stored = await client.jobs.putAll(app, new Map(batch.map(({ name, definition }) => [name, definition])));
     } catch (error) {
-      // Roll back the jobs applied so far. The failed change may have been stored despite the error, so roll it back
-      // too, unless the server definitely refused it.
-      const changed = ordered.slice(0, jobs.size + (exitCodeOf(error) === ExitCode.REFUSED ? 0 : 1));
+      // The failed change may have been stored despite the error, so roll it back too, unless the server definitely
+      // refused it.
+      const changed = [...jobs.keys(), ...(exitCodeOf(error) === ExitCode.REFUSED ? [] : batch)];
       const outcome = await restore(
         client,
         changed.filter((each) => !isSame(each.before, jobs.get(each))),
       );
-      return await at(step.place, outcome, () => Promise.reject(error));
+      return await at(batch.length === 1 ? place : `the jobs of ${app}`, outcome, () => Promise.reject(error));
     }
-  }
+    if (stored === undefined) {
+      await put(batch.slice(0, batch.length >> 1));
+      await put(batch.slice(batch.length >> 1));
+    } else for (const [i, step] of batch.entries()) jobs.set(step, stored[i]!);
+  };
+  for (const batch of inBatches(ordered)) await put(batch);
   return steps.map((step) => jobs.get(step)!);
 }
 
-async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> {
+/** Rejects with the first problem in the file, whichever check fails first. */
+async function checkAll(client: ControlClient, entries: readonly JobFileEntry[]): Promise<Step[]> {
+  const checks: Checks = new Map();
+  const checkOne = (entry: JobFileEntry): Promise<Step> =>
+    at(entry.place, unchanged, () => check(client, checks, entry));
+  const steps: Step[] = [];
+  while (steps.length < entries.length) {
+    const group = entries.slice(steps.length, steps.length + checksMax);
+    for (const outcome of await Promise.allSettled(group.map(checkOne))) {
+      if (outcome.status === 'rejected') throw outcome.reason;
+      steps.push(outcome.value);
+    }
+  }
+  return steps;
+}
+
+async function check(client: ControlClient, checks: Checks, entry: JobFileEntry): Promise<Step> {
   const { edit, place, isFormat1 } = entry;
   jobPut(0, entry.name, entry.job);
   const before = await findJob(client, entry.app, entry.name);
   const job = { ...entry.job, ...(edit && { arguments: await editedArguments(client, () => before, edit) }) };
-  const { cron, zone = '', ...others } = job;
+  const { cron, zone = '' } = job;
   const app = before?.app ?? (await appName(client, entry.app));
   const name = before?.name ?? newName('the job', entry.name);
   const processor =
     before?.processor === job.processor ? job.processor : await processorName(client, app, job.processor);
-  for (const calendar of job.calendars ?? []) await checkExists(client, app, 'calendar', calendar);
-  for (const budget of Object.keys(job.uses ?? {})) await checkExists(client, app, 'budget', budget);
+  const exists = (kind: 'calendar' | 'budget', used: string): Promise<void> => {
+    const key = `${kind}\n${app}\n${used}`;
+    if (!checks.has(key)) checks.set(key, checkExists(client, app, kind, used));
+    return checks.get(key)!;
+  };
+  for (const calendar of job.calendars ?? []) await exists('calendar', calendar);
+  for (const budget of Object.keys(job.uses ?? {})) await exists('budget', budget);
   const step = { place, app, name, upstream: upstreamOf(app, job.after), sharedWith: job.sharedWith ?? [], before };
   if (isFormat1 && cron !== undefined) {
     if (before?.dialect !== 'format-1' || before.cron !== cron || before.zone !== zone) {
@@ -87,16 +119,13 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
         `a new or changed schedule can't use the cron rules of the first release: ${remedy}`,
       );
     }
-    const resets = Object.keys({ ...aboutOf(before), ...policyOf(before) }).map((setting) => [setting, null]);
-    const defaults = { arguments: null, retry: null, timeoutMs: null, priority: null, ...Object.fromEntries(resets) };
-    const apply = () => client.jobs.update(app, name, { ...defaults, ...others, processor });
-    return { ...step, apply };
+    return { ...step, definition: withFormat1({ ...job, processor }) };
   }
   if (cron === undefined) checkZone(zone);
   else planCron(cron, zone, job.dialect ?? 'cron');
   const problem = cron !== undefined && job.dialect === undefined ? ambiguity(cron, before) : '';
   if (problem !== '') throw new TaskdError(ErrorCode.INVALID, problem);
-  return { ...step, apply: () => client.jobs.put(app, name, { ...job, processor }) };
+  return { ...step, definition: { ...job, processor } };
 }
 
 async function checkExists(

@@ -40,3 +40,23 @@ export function upstreamFirst<T extends JobAddress & { readonly upstream: readon
   }
   return ordered;
 }
+
+/**
+ * Groups the result of `upstreamFirst` into batches of one app each. A job without upstream jobs joins the latest batch of
+ * its app. Any other job keeps its place after all jobs before it, which may be upstream of it through jobs that aren't listed.
+ */
+export function inBatches<T extends JobAddress & { readonly upstream: readonly JobAddress[] }>(
+  ordered: readonly T[],
+): T[][] {
+  const batches: T[][] = [];
+  const latest = new Map<string, T[]>();
+  for (const job of ordered) {
+    const batch = latest.get(job.app);
+    if (batch !== undefined && (job.upstream.length === 0 || batch === batches.at(-1))) batch.push(job);
+    else {
+      batches.push([job]);
+      latest.set(job.app, batches.at(-1)!);
+    }
+  }
+  return batches;
+}

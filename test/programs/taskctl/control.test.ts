@@ -357,7 +357,7 @@ t.test('a file of jobs is checked before anything is sent', async (t) => {
   writeFileSync(path, '- { app: mail, name: digest, processor: send }\n');
   const put = await taskctl(['jobs', 'put', '--file', path]);
   t.match(put, { code: 0, out: /^mail +digest +send /m });
-  t.match(put.calls.at(-1), ['jobs.put', 'mail', 'digest', { processor: 'send' }]);
+  t.match(put.calls.at(-1), ['jobs.putAll', 'mail', new Map([['digest', { processor: 'send' }]])]);
   writeFileSync(path, '- { app: mail, name: digest }\n');
   const incomplete = await taskctl(['jobs', 'put', '--file', path]);
   t.match(incomplete, { code: 2, err: /processor is missing/ });

@@ -142,7 +142,7 @@ t.test('the output of "jobs get --json" can be put again without changing the jo
   }
 });
 
-/** Keeps jobs in a map. Refuses the job named `refused`, and loses the answer for the job named `lost`. */
+/** Keeps jobs in a map. Refuses the job named `refused`, and loses the answer for the job named `lost`. A record has 3 jobs. */
 function keeping(jobs: Map<string, Job>, refused = '', lost = ''): ControlClient {
   const get = async (app: string, name: string): Promise<Job> => {
     const job = jobs.get(`${app}/${name}`);
@@ -150,18 +150,22 @@ function keeping(jobs: Map<string, Job>, refused = '', lost = ''): ControlClient
     return job;
   };
   const put = async (app: string, name: string, definition: JobDefinition): Promise<Job> => {
-    if (name === refused) throw new TaskdError(ErrorCode.INVALID, 'refused');
     const { attemptsMax = 0, delaysMs = [] } = definition.retry ?? {};
     const defaults = { arguments: new Uint8Array(0), cron: '', zone: '', timeoutMs: 0, priority: 0, paused: false };
     const job = { ...exampleJob, ...defaults, ...definition, attemptsMax, delaysMs, app, name } as Job;
     jobs.set(`${app}/${name}`, job);
-    if (name === lost) throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, 'no answer');
     return job;
+  };
+  const putAll = async (app: string, definitions: ReadonlyMap<string, JobDefinition>): Promise<Job[] | undefined> => {
+    if (definitions.size > 3) return undefined;
+    if (definitions.has(refused)) throw new TaskdError(ErrorCode.INVALID, `job ${refused}: refused`);
+    const stored = await Promise.all([...definitions].map(([name, definition]) => put(app, name, definition)));
+    if (definitions.has(lost)) throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, 'no answer');
+    return stored;
   };
   const client = fakeClient([]);
   const remove = async (app: string, name: string): Promise<void> => void jobs.delete(`${app}/${name}`);
-  const update = (app: string, name: string, change: object) => put(app, name, change as JobDefinition);
-  return { ...client, jobs: { ...client.jobs, get, put, remove, update } as ControlClient['jobs'] };
+  return { ...client, jobs: { ...client.jobs, get, put, putAll, remove } as ControlClient['jobs'] };
 }
 
 t.test('either all jobs of a file are put, or none', async (t) => {
@@ -193,11 +197,15 @@ t.test('either all jobs of a file are put, or none', async (t) => {
     unchanged(last);
   }
   const last = '- { app: mail, name: last, processor: p }';
-  await t.rejects(put(last, 'last'), {
-    message: /^f:3, job mail\/last: refused \(these jobs were changed .*: mail\/old, mail\/new\)$/,
-  });
+  await t.rejects(put(last, 'last'), { message: /^the jobs of mail: job last: refused \(nothing was changed\)$/ });
   unchanged('refused by the server');
-  await t.rejects(put(last, '', 'last'), { message: /^f:3, job mail\/last: no answer/ });
+  await t.rejects(put(last.replace('mail', 'shop'), 'last'), {
+    message: /^f:3, job shop\/last: job last: refused \(these jobs were changed .*: mail\/old, mail\/new\)$/,
+  });
+  unchanged('refused in another app');
+  await t.rejects(put(`${last}\n${last.replace('last', 'more')}`, 'more'), { message: /: mail\/old, mail\/new\)$/ });
+  unchanged('refused in a second record');
+  await t.rejects(put(last, '', 'last'), { message: /^the jobs of mail: no answer/ });
   unchanged('no answer from the server');
   t.equal((await put(last)).length, 3);
   t.strictSame([...jobs.keys()], ['mail/old', 'mail/new', 'mail/last']);
@@ -208,9 +216,30 @@ t.test('a rollback neither puts nor names a job that the file leaves as it is', 
   const same = '- { app: mail, name: same, processor: p }';
   await applyJobs(client, parseJobFile(same, 'f'));
   const puts = t.capture(client.jobs, 'put', client.jobs.put);
-  const entries = parseJobFile(`${same}\n- { app: mail, name: bad, processor: p }`, 'f');
+  const entries = parseJobFile(`${same}\n- { app: shop, name: bad, processor: p }`, 'f');
   await t.rejects(applyJobs(client, entries), { message: /refused \(nothing was changed\)$/ });
-  t.equal(puts().length, 2);
+  t.equal(puts().length, 0);
+});
+
+t.test('the jobs of an app are put together, but none before its upstream jobs', async (t) => {
+  const client = keeping(new Map());
+  const puts = t.capture(client.jobs, 'putAll', client.jobs.putAll);
+  const entries = [
+    'a, name: late, after: [{ app: b, job: x }]',
+    'a, name: y',
+    'b, name: z',
+    'b, name: x, sharedWith: [a]',
+  ];
+  const file = ['a, name: first', ...entries].map((each) => `- { processor: p, app: ${each} }`).join('\n');
+  const jobs = await applyJobs(client, parseJobFile(file, 'f'));
+  t.same(
+    jobs.map(({ name }) => name),
+    ['first', 'late', 'y', 'z', 'x'],
+  );
+  t.same(
+    puts().map(({ args }) => [...args[1].keys()]),
+    [['first'], ['x', 'z'], ['late', 'y']],
+  );
 });
 
 t.test('arguments that contradict argumentsBase64 are refused', async (t) => {
@@ -222,7 +251,7 @@ t.test('arguments that contradict argumentsBase64 are refused', async (t) => {
 t.test('a rollback restores the dialect format-1', async (t) => {
   const client = keeping(new Map([['mail/old', { ...exampleJob, name: 'old', dialect: 'format-1' }]]), 'bad');
   const puts = t.capture(client.jobs, 'put', client.jobs.put);
-  const file = '- { app: mail, name: old, processor: p }\n- { app: mail, name: bad, processor: p }';
+  const file = '- { app: mail, name: old, processor: p }\n- { app: shop, name: bad, processor: p }';
   await t.rejects(applyJobs(client, parseJobFile(file, 'f')));
   t.equal(jobPut(0, 'old', puts().at(-1)!.args[2] as JobDefinition).dialect, 0);
 });

@@ -170,10 +170,15 @@ t.test('a file may reverse an edge, and a refused file leaves all settings as th
     await t.rejects(put('name: x, every: 1h', 'name: y, after: z', 'name: z, after: y'), {
       message: /dependency cycle: y after z after y \(nothing was changed/,
     });
-    const refusing = t.capture(client.jobs, 'put', function (this: typeof client.jobs, app, name, job) {
-      return Object.getPrototypeOf(this).put.call(this, app, name, name === 'z' ? { ...job, expectedVersion: 1 } : job);
+    const putAll = client.jobs.putAll.bind(client.jobs);
+    const refusing = t.capture(client.jobs, 'putAll', (app, jobs) =>
+      putAll(app, jobs.has('z') ? new Map(jobs).set('z', { processor: 'p', expectedVersion: 1 }) : jobs),
+    );
+    await t.rejects(put('name: x, every: 1h', 'name: z'), {
+      message: /^the jobs of a: job z: .*nothing was changed\)$/,
     });
-    await t.rejects(put('name: x, every: 1h', 'name: z'), { message: /changed and then restored.*: a\/x\)$/ });
+    const twoApps = '[{ app: a, name: x, processor: p, every: 1h }, { app: b, name: z, processor: p }]';
+    await t.rejects(applyJobs(client, parseJobFile(twoApps, 'f')), { message: /changed and then restored.*: a\/x\)$/ });
     refusing.restore();
     t.same(await policies(), before);
     await t.rejects(put('name: x', 'name: y, every: 1h, calendars: off'), { message: /no calendar off.*nothing was/ });
