@@ -11,25 +11,41 @@ export async function inSlices<T>(scan: Sliced<T>): Promise<T> {
 }
 
 /** Finds out whether `bytes` are one JSON value. Doesn't check UTF-8, or anything after a value that is too deep. */
-export function* scanJson(bytes: Buffer, depthMax?: number): Sliced<'valid' | 'invalid' | 'too deep'> {
-  try {
-    const scanner = new JsonScanner(bytes, depthMax);
-    yield* scanner.skipValue();
-    scanner.end();
-    return 'valid';
-  } catch (error) {
-    return error instanceof RangeError ? 'too deep' : 'invalid';
-  }
+export function scanJson(bytes: Buffer, depthMax?: number): Sliced<Verdict> {
+  return new JsonScanner(bytes, depthMax).verdict();
+}
+
+type Verdict = 'valid' | 'invalid' | 'too deep';
+
+/** What a scan has seen in a value. If a field is false, the pass that would deal with it can be left out. */
+export interface Findings {
+  /** There may be whitespace between tokens. */
+  readonly hasSpace: boolean;
+  /** A string may have `\u` or `\/`, for which there may be a shorter spelling. */
+  readonly hasEscapes: boolean;
+  /** An object may have a key twice, or the nesting may be too deep for a recursive parser. Only parsing can tell. */
+  readonly isDoubtful: boolean;
 }
 
 const sliceBytes = 256 * 1024;
+/** Any parser copes with this depth. */
+const safeDepthMax = 100;
+/** Limits the memory for the keys of open objects. */
+const keyHashesMax = 100_000;
+/** Up to this many keys are compared in pairs, which is faster than a set. */
+const pairedKeysMax = 16;
 const codeOf = (character: string): number => character.charCodeAt(0);
 const quote = 0x22;
+const plus = 0x2b;
 const comma = 0x2c;
 const minus = 0x2d;
+const dot = 0x2e;
 const zero = 0x30;
+const colon = 0x3a;
+const upperE = 0x45;
 const openBracket = 0x5b;
 const backslash = 0x5c;
+const lowerE = 0x65;
 const openBrace = 0x7b;
 /** The distance from an opening bracket or brace to the closing one. */
 const toClosing = 2;
@@ -43,6 +59,15 @@ export class JsonScanner {
   /** The number of members of arrays and objects before `at`. */
   members = 0;
   #pauseAt = sliceBytes;
+  /** The latest offsets with a reason for each of the `Findings`. */
+  #spaceAt = -1;
+  #escapeAt = -1;
+  #doubtAt = -1;
+  /** The hashes of the keys of all open objects, up to `#keyCount`. */
+  readonly #keyHashes: number[] = [];
+  #keyCount = 0;
+  /** For each open object: where its hashes begin. */
+  readonly #firstKeys: number[] = [];
   readonly #bytes: Buffer;
   readonly #depthMax: number;
 
@@ -53,9 +78,37 @@ export class JsonScanner {
 
   /** Skips whitespace, and returns the byte after it. */
   peek(): number | undefined {
+    const code = this.#bytes[this.at];
+    return code! > 0x20 ? code : this.#skipSpace();
+  }
+
+  #skipSpace(): number | undefined {
     let code = this.#bytes[this.at];
-    while (code === 0x20 || code === 0x0a || code === 0x0d || code === 0x09) code = this.#bytes[++this.at];
+    while (code === 0x20 || code === 0x0a || code === 0x0d || code === 0x09) {
+      this.#spaceAt = this.at;
+      code = this.#bytes[++this.at];
+    }
     return code;
+  }
+
+  /** Scans all bytes. See `scanJson`. */
+  *verdict(): Sliced<Verdict> {
+    try {
+      yield* this.skipValue();
+      this.end();
+      return 'valid';
+    } catch (error) {
+      return error instanceof RangeError ? 'too deep' : 'invalid';
+    }
+  }
+
+  /** Describes the bytes from `start` up to `at`, which must be whole values. */
+  findings(start = 0): Findings {
+    return {
+      hasSpace: this.#spaceAt >= start,
+      hasEscapes: this.#escapeAt >= start,
+      isDoubtful: this.#doubtAt >= start,
+    };
   }
 
   *skipValue(): Sliced {
@@ -77,6 +130,7 @@ export class JsonScanner {
       if (code === openBrace || code === openBracket) {
         hasMember = this.#enter(code);
         if (hasMember && open.push(code) > this.#depthMax) throw new RangeError('the JSON is nested too deeply');
+        if (open.length > safeDepthMax) this.#doubtAt = this.at;
       } else if (code === quote) {
         isInString = !this.#skipString(this.#pauseAt);
         if (isInString) {
@@ -108,28 +162,51 @@ export class JsonScanner {
   }
 
   end(): void {
-    if (this.peek() !== undefined) this.#fail('the end');
+    if (this.at < this.#bytes.length && this.peek() !== undefined) this.#fail('the end');
   }
 
   /** Returns false for an empty array or object. */
   #enter(opening: number): boolean {
     this.at++;
     this.peek();
-    return !this.#take(opening + toClosing);
+    if (this.#take(opening + toClosing)) return false;
+    if (opening === openBrace) this.#firstKeys.push(this.#keyCount);
+    return true;
   }
 
   #hasNext(opening: number): boolean {
     this.members++;
     this.peek();
-    if (this.#take(opening + toClosing)) return false;
-    return this.#take(comma) || this.#fail(`',' or '${String.fromCharCode(opening + toClosing)}'`);
+    if (this.#take(comma)) return true;
+    if (!this.#take(opening + toClosing)) this.#fail(`',' or '${String.fromCharCode(opening + toClosing)}'`);
+    if (opening === openBrace) this.#closeObject();
+    return false;
+  }
+
+  #closeObject(): void {
+    const first = this.#firstKeys.pop()!;
+    if (hasRepeats(this.#keyHashes, first, this.#keyCount)) this.#doubtAt = this.at - 1;
+    this.#keyCount = first;
   }
 
   /** Returns the offset of the colon. */
   #skipKey(): number {
     if (this.peek() !== quote) this.#fail('a key in double quotes');
-    this.#skipString(this.#bytes.length);
-    if (this.peek() !== codeOf(':')) this.#fail("':'");
+    const bytes = this.#bytes;
+    let at = this.at + 1;
+    let hash = 0;
+    for (let code = bytes[at]!; code >= 0x20 && code !== quote && code !== backslash; code = bytes[++at]!) {
+      hash = Math.imul(hash ^ code, 0x01000193);
+    }
+    if (bytes[at] === quote && this.#keyCount < keyHashesMax) {
+      this.#keyHashes[this.#keyCount++] = hash >> 1;
+      this.at = at + 1;
+    } else {
+      // With escapes, equal keys can have different bytes.
+      this.#doubtAt = this.at;
+      this.#skipString(bytes.length);
+    }
+    if (this.peek() !== colon) this.#fail("':'");
     return this.at++;
   }
 
@@ -147,6 +224,7 @@ export class JsonScanner {
       if (isOrdinary) break;
       if (this.#take(quote)) return true;
       if (!this.#take(backslash)) this.#fail("the string's closing quote");
+      if (bytes[this.at] === codeOf('u') || bytes[this.at] === codeOf('/')) this.#escapeAt = this.at;
       if (escapes.has(bytes[this.at]!)) continue;
       if (bytes[this.at] !== codeOf('u')) this.#fail('an escape such as \\n');
       for (let i = 0; i < 4; i++) if (!hexDigits.has(bytes[++this.at]!)) this.#fail('a hexadecimal digit');
@@ -159,18 +237,25 @@ export class JsonScanner {
   }
 
   #skipNumber(): void {
-    this.#take(minus);
-    if (!this.#take(zero)) this.#skipDigits('a value');
-    if (this.#take(codeOf('.'))) this.#skipDigits('a digit');
-    if (!this.#take(codeOf('e')) && !this.#take(codeOf('E'))) return;
-    if (!this.#take(minus)) this.#take(codeOf('+'));
-    this.#skipDigits('a digit');
+    const bytes = this.#bytes;
+    let at = this.at;
+    if (bytes[at] === minus) at++;
+    at = bytes[at] === zero ? at + 1 : this.#afterDigits(at, 'a value');
+    if (bytes[at] === dot) at = this.#afterDigits(at + 1, 'a digit');
+    if (bytes[at] === lowerE || bytes[at] === upperE) {
+      at++;
+      at = this.#afterDigits(bytes[at] === minus || bytes[at] === plus ? at + 1 : at, 'a digit');
+    }
+    this.at = at;
   }
 
-  #skipDigits(expected: string): void {
-    const start = this.at;
-    while (this.#bytes[this.at]! >= zero && this.#bytes[this.at]! <= zero + 9) this.at++;
-    if (this.at === start) this.#fail(expected);
+  #afterDigits(start: number, expected: string): number {
+    const bytes = this.#bytes;
+    let at = start;
+    while (at < bytes.length && bytes[at]! >= zero && bytes[at]! <= zero + 9) at++;
+    if (at > start) return at;
+    this.at = at;
+    return this.#fail(expected);
   }
 
   #take(code: number): boolean {
@@ -182,4 +267,10 @@ export class JsonScanner {
   #fail(expected: string): never {
     throw new SyntaxError(`expected ${expected} at position ${this.at}`);
   }
+}
+
+function hasRepeats(numbers: readonly number[], from: number, to: number): boolean {
+  if (to - from > pairedKeysMax) return new Set(numbers.slice(from, to)).size < to - from;
+  for (let i = from + 1; i < to; i++) for (let j = from; j < i; j++) if (numbers[i] === numbers[j]) return true;
+  return false;
 }

@@ -26,21 +26,33 @@ export class UnparsedJson {
 
   *pieces(): Generator<string> {
     const decoder = new StringDecoder();
-    let isInString = false;
-    let isEscaped = false;
-    const compact = (bytes: Buffer): Buffer => {
-      let length = 0;
-      for (let at = 0; at < bytes.length; at++) {
-        const code = bytes[at]!;
-        if (code === quote && !isEscaped) isInString = !isInString;
-        isEscaped = code === backslash && !isEscaped;
-        if (isInString || code > space) bytes[length++] = code;
-      }
-      return bytes.subarray(0, length);
-    };
+    const compactor = new Compactor();
     for (let at = 0; at < this.#bytes.length; at += pieceLength) {
-      yield decoder.write(compact(Buffer.from(this.#bytes.subarray(at, at + pieceLength))));
+      yield decoder.write(compactor.next(this.#bytes.subarray(at, at + pieceLength)));
     }
+  }
+}
+
+/** Removes the whitespace between the tokens of valid JSON, piece by piece. */
+export class Compactor {
+  #isInString = false;
+  #isEscaped = false;
+
+  /** Returns a copy. */
+  next(piece: Uint8Array): Buffer {
+    const bytes = Buffer.from(piece);
+    let isInString = this.#isInString;
+    let isEscaped = this.#isEscaped;
+    let length = 0;
+    for (let at = 0; at < bytes.length; at++) {
+      const code = bytes[at]!;
+      if (code === quote && !isEscaped) isInString = !isInString;
+      isEscaped = code === backslash && !isEscaped;
+      if (isInString || code > space) bytes[length++] = code;
+    }
+    this.#isInString = isInString;
+    this.#isEscaped = isEscaped;
+    return bytes.subarray(0, length);
   }
 }
 

@@ -4,7 +4,7 @@
  * as they are stored.
  */
 
-import { isUtf8 } from 'node:buffer';
+import { isAscii, isUtf8 } from 'node:buffer';
 import { parse } from 'lossless-json';
 import { asBuffer } from '../base/bytes.js';
 import { atOnce } from '../base/sliced.js';
@@ -41,6 +41,11 @@ export function jsonText(value: unknown, indent?: number): string {
 /** Like `jsonText`, for a value whose text may be too long for one string. */
 export function* jsonPieces(value: unknown, indent?: number): Generator<string> {
   for (const piece of spelledPieces(value, indent)) yield escaped(piece);
+}
+
+/** True if `jsonText` escapes one of the characters of `bytes`, although JSON allows it. */
+export function hasUnsafe(bytes: Buffer): boolean {
+  return isAscii(bytes) ? bytes.includes(0x7f) : bytes.toString().search(unsafe) >= 0;
 }
 
 function escaped(text: string): string {

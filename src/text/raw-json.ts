@@ -5,27 +5,37 @@ import { randomBytes } from 'node:crypto';
 import { asBuffer } from '../base/bytes.js';
 import { atOnce } from '../base/sliced.js';
 import { bytesTypes, splitPayload } from '../model/values/trailer.js';
-import { bodyValue, jsonText, losslessValue, parsedBytesMax, utf8Text } from './json.js';
-import { scanJson } from './json-scanner.js';
+import { bodyValue, hasUnsafe, jsonText, losslessValue, parsedBytesMax } from './json.js';
+import { type Findings, JsonScanner } from './json-scanner.js';
+import { Compactor } from './json-writer.js';
 
 /** Up to this size, JSON is tidied. */
 const tidiedBytesMax = 1024 * 1024;
-const stringOrSpace = /"[^"\\]*(?:\\.[^"\\]*)*"|\s+/g;
+/** Up to this size, a second scan costs less than an entry in `checked`. */
+const rescannedBytesMax = 1024;
+const strings = /"[^"\\]*(?:\\.[^"\\]*)*"/g;
 /** A string that stands for a `RawJson`. It is random and never sent, so no other string is equal to it. */
 const mark = randomBytes(12).toString('base64url');
 /** While `jsonChunks` runs: the values that it has met. */
 let met: RawJson[] | undefined;
-/** Large payloads that need no second scan, such as a step's value, which the answer repeats. */
+/** Payloads that need no second scan. An answer repeats a step's value, and asks `isClear` about the arguments that it shows. */
 const checked = new WeakMap<Uint8Array, RawJson>();
 
 /** A payload that `jsonChunks` writes as it is. For `jsonText`, it is the same as its `bodyValue`. */
 export class RawJson {
   readonly bytes: Buffer;
+  readonly #isDoubtful: boolean;
 
-  /** `bytes` must be valid JSON. */
-  constructor(bytes: Buffer) {
-    this.bytes = bytes.length > tidiedBytesMax ? bytes : tidied(bytes);
+  /** `bytes` must be valid JSON in UTF-8. `findings` come from their scan, if there was one. */
+  constructor(bytes: Buffer, findings: Findings = unscanned(bytes)) {
+    this.bytes = bytes.length > tidiedBytesMax ? bytes : tidied(bytes, findings);
+    this.#isDoubtful = findings.isDoubtful;
     if (bytes.length > tidiedBytesMax) checked.set(bytes, this);
+  }
+
+  /** See `Findings`. */
+  get isDoubtful(): boolean {
+    return this.#isDoubtful;
   }
 
   toJSON(): unknown {
@@ -36,12 +46,14 @@ export class RawJson {
 }
 
 /** Removes whitespace, and escapes strings as `jsonText` does, so that searches and comparisons depend on neither. */
-function tidied(bytes: Buffer): Buffer {
-  const tidy = (part: string): string =>
-    part[0] !== '"' ? '' : /\\[u/]|[^ -~]/.test(part) ? jsonText(JSON.parse(part)) : part;
-  const text = bytes.toString();
-  return /[^!-[\]-~]/.test(text) ? Buffer.from(text.replace(stringOrSpace, tidy)) : bytes;
+function tidied(bytes: Buffer, { hasSpace, hasEscapes }: Findings): Buffer {
+  const compact = hasSpace ? new Compactor().next(bytes) : bytes;
+  if (!hasEscapes && !hasUnsafe(compact)) return compact;
+  const tidy = (part: string): string => (/\\[u/]|[^ -~]/.test(part) ? jsonText(JSON.parse(part)) : part);
+  return Buffer.from(compact.toString().replace(strings, tidy));
 }
+
+const unscanned = (bytes: Buffer): Findings => ({ hasSpace: true, hasEscapes: bytes.includes(0x5c), isDoubtful: true });
 
 /** Returns JSON without parsing it: null for no bytes, and undefined for bytes that are not JSON. */
 export function rawJson(body: Uint8Array): object | null | undefined {
@@ -49,8 +61,14 @@ export function rawJson(body: Uint8Array): object | null | undefined {
   if (body.length === 0) return null;
   if (!isUtf8(body)) return undefined;
   const bytes = asBuffer(body);
-  const verdict = atOnce(scanJson(bytes));
-  if (verdict !== 'too deep') return verdict === 'valid' ? new RawJson(bytes) : undefined;
+  const scanner = new JsonScanner(bytes);
+  const verdict = atOnce(scanner.verdict());
+  if (verdict === 'invalid') return undefined;
+  if (verdict === 'valid') {
+    const json = new RawJson(bytes, scanner.findings());
+    if (body.length > rescannedBytesMax) checked.set(body, json);
+    return json;
+  }
   // The HTTP API sends it as text, because a client's parser would fail on the whole answer.
   return { toJSON: () => (met === undefined ? bodyValue(bytes) : bytes.toString()) };
 }
@@ -83,9 +101,12 @@ export function isClear(payload: Uint8Array): boolean {
   const { body: bytes, types } = splitPayload(payload);
   if (types === bytesTypes) return false;
   if (bytes.length === 0) return true;
-  if (bytes.length > parsedBytesMax) return rawJson(bytes) instanceof RawJson;
+  const json = rawJson(bytes);
+  if (!(json instanceof RawJson)) return false;
+  if (bytes.length > parsedBytesMax) return true;
+  if (!json.isDoubtful) return new JsonScanner(json.bytes).peek() !== 'n'.charCodeAt(0);
   try {
-    return losslessValue(utf8Text(bytes) ?? '') !== null;
+    return losslessValue(json.bytes.toString()) !== null;
   } catch {
     return false;
   }

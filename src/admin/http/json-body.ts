@@ -3,7 +3,7 @@ import { isTaskdError } from '../../base/errors.js';
 import type { Sliced } from '../../base/sliced.js';
 import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { jsonText, losslessValue } from '../../text/json.js';
-import { JsonScanner } from '../../text/json-scanner.js';
+import { type Findings, JsonScanner } from '../../text/json-scanner.js';
 import { addTypes, GivenPayload } from './given-payload.js';
 import { HttpProblem } from './problems.js';
 
@@ -64,9 +64,9 @@ export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unkn
 }
 
 function* parseAny(bytes: Buffer, what: string): Sliced<Parsed> {
-  const { settings, payloads } = yield* split(bytes, what);
+  const { settings, payloads, isDoubtful } = yield* split(bytes, what);
   // Where it is cheap, refuse repeated keys in payloads too, and nesting that overflows a recursive parser.
-  if (bytes.length <= settingsBytesMax) jsonText(losslessValue(bytes.toString()));
+  if (isDoubtful && bytes.length <= settingsBytesMax) jsonText(losslessValue(bytes.toString()));
   return { body: parse(settings, null, parseNumber) as Fields, payloads };
 }
 
@@ -118,7 +118,7 @@ function kindOf(
 /** Counts the values that `parseJsonBody` would build, without building them. A payload is one value. */
 export function* countValues(bytes: Buffer, what: string): Sliced<number> {
   try {
-    return yield* findPayloads(bytes, what, () => {});
+    return (yield* findPayloads(bytes, what, () => {})).members;
   } catch (error) {
     throw unreadable(error, what);
   }
@@ -142,24 +142,27 @@ export function tooLarge(
 }
 
 /** Cuts the payloads and their types out of a body. `settings` has a 0 in place of each. */
-function* split(bytes: Buffer, what: string): Sliced<{ settings: string; payloads: Parsed['payloads'] }> {
+function* split(
+  bytes: Buffer,
+  what: string,
+): Sliced<{ settings: string; payloads: Parsed['payloads']; isDoubtful: boolean }> {
   const payloads: Parsed['payloads'] = [];
   let settings = '';
   let copied = 0;
-  yield* findPayloads(bytes, what, (path, start, end) => {
-    payloads.push({ path, payload: new GivenPayload(bytes.subarray(start, end)) });
+  const scanner = yield* findPayloads(bytes, what, (path, start, end, findings) => {
+    payloads.push({ path, payload: new GivenPayload(bytes.subarray(start, end), findings) });
     settings += `${bytes.toString('utf8', copied, start)}0`;
     copied = end;
   });
-  return { settings: settings + bytes.toString('utf8', copied), payloads };
+  return { settings: settings + bytes.toString('utf8', copied), payloads, isDoubtful: scanner.findings().isDoubtful };
 }
 
-/** Checks a body's syntax and sizes. Returns the number of values outside its payloads. */
+/** Checks a body's syntax and sizes. Returns the scanner, whose `members` are the values outside the payloads. */
 function* findPayloads(
   bytes: Buffer,
   what: string,
-  found: (path: Key[], start: number, end: number) => void,
-): Sliced<number> {
+  found: (path: Key[], start: number, end: number, findings: Findings) => void,
+): Sliced<JsonScanner> {
   const scanner = new JsonScanner(bytes);
   let settingsLength = 0;
   let passed = 0;
@@ -171,7 +174,7 @@ function* findPayloads(
     const { at: start, members } = scanner;
     yield* scanner.skipValue();
     if (scanner.at - start > payloadBytesMax) throw tooLarge(`the field ${path.join('.')}`, payloadBytesMax);
-    found(path, start, scanner.at);
+    found(path, start, scanner.at, scanner.findings(start));
     settingsLength += bytes.toString('utf8', passed, start).length + 1;
     passed = scanner.at;
     scanner.members = members;
@@ -202,5 +205,5 @@ function* findPayloads(
   yield* visit([]);
   scanner.end();
   checkSize();
-  return scanner.members;
+  return scanner;
 }

@@ -46,3 +46,13 @@ t.test('a compact body is read like one with white space', async (t) => {
   }
   t.match(outcomeOf('{"arguments":{"a":1,"a":2}}'), /Duplicate key/);
 });
+
+t.test('a body above 4 KiB is checked and tidied like a small one', async (t) => {
+  const filler = JSON.stringify('x'.repeat(5_000));
+  const body = (first: string, second: string): string => `{"runs":[{"arguments":${first}},{"arguments":${second}}]}`;
+  t.equal(jsonChunks(parse(body('[ "\\u0061" ]', filler))).join(''), body('["a"]', filler));
+  t.equal(jsonChunks(parse(body(filler, '[ "\\u0061" ]'))).join(''), body(filler, '["a"]'));
+  t.throws(() => parse(body(filler, '[{"a":1,"b":{"a":1},"a":2}]')), /Duplicate key 'a'/);
+  t.throws(() => parse(`{"arguments":1,"arguments":${filler}}`), /Duplicate key 'arguments'/);
+  t.throws(() => parse(body(filler, '['.repeat(9_000) + ']'.repeat(9_000))), /nested too deeply/);
+});
