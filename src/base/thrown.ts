@@ -180,3 +180,8 @@ function pick(value: object, keys: readonly string[]): object {
 export function meansThrow(returned: unknown): boolean {
   return typeof returned === 'object' && returned !== null && retryErrorKey in returned;
 }
+
+/** Makes `error` count as a `NonRetryable` if a processor or a step lets it pass. Its class and its code stay. */
+export function neverRetried<E extends Error>(error: E): E {
+  return Object.defineProperty(error, retryErrorKey, { value: 'NonRetryable' });
+}

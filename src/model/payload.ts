@@ -7,6 +7,7 @@ import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/bytes.js';
 import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { isBytes, shown } from '../base/options.js';
+import { neverRetried } from '../base/thrown.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 import type { Path } from '../base/value-changes.js';
 import { payloadBytesMax } from './artifact-limits.js';
@@ -128,7 +129,9 @@ export function encodePayload(
   else bytes = isJson(format) ? encodeJson(value, what, format, way) : encodeByCodec(format, value, what, way);
   if (bytes.length <= payloadBytesMax) return bytes;
   const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
-  throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
+  throw neverRetried(
+    new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`),
+  );
 }
 
 /** True if the payload of a signal, step or reply is the value itself. Its record must then say so. @internal */

@@ -1,5 +1,6 @@
 /** The mailbox in the test kit. The rules that all hosts share are in stories/table/mailbox.ts. */
 import { z } from 'zod';
+import { ErrorCode } from '../../src/base/errors.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type TaskContext, task } from '../../src/worker/worker.js';
 import { summing } from '../support/restarting-task.js';
@@ -128,4 +129,13 @@ t.test('a wrong restart or status is never silent', async (t) => {
     /setStatus has stored nothing: the status has 70002 bytes/,
     /goes on to sleep "pause" after .* restart/,
   ]);
+});
+
+t.test('a value that is too large is not retried', async (t) => {
+  const huge = new Uint8Array(64 * 1024 * 1024 + 1);
+  const tooLarge = (message: RegExp) => ({ ...refused(message), error: { code: ErrorCode.TOO_LARGE, message } });
+  t.match(await run(({ setStatus }) => setStatus('x'.repeat(70_000))), tooLarge(/the status has 70002 bytes/));
+  t.match(await run(({ restart }) => restart(huge)), tooLarge(/the arguments of restart have \d+ bytes/));
+  t.match(await run(({ call }) => call('child', { processor: 'p', arguments: huge })), tooLarge(/at most 67108864/));
+  t.match(await run(({ restart }) => restart(huge).catch(() => 'caught')), { value: 'caught' });
 });

@@ -233,3 +233,38 @@ def test_a_python_sender_reaches_a_node_flow(server: Taskd, client: taskd.Client
     run_id = client.get(taskd.RunKey(app, "cart:ann")).id
     assert node(server, code.replace("APP", app).replace("ID", run_id)) == "SUCCEEDED"
     assert client.ask(cart, {"user": "ann"}, "add", TEA, idempotency_key="1") == "tea for ann"
+
+
+@pytest.mark.parametrize(("call", "size"), [("set_status", 64 * 1024), ("restart", 64 * 1024 * 1024)])
+def test_a_value_that_is_too_large_is_not_retried(
+    client: taskd.Client, worker: taskd.Worker, call: str, size: int
+) -> None:
+    codes: list[str | None] = []
+
+    @worker.task()
+    def flow(ctx: taskd.Context, text: str = "") -> object:
+        try:
+            return getattr(ctx, call)({"text": "x" * size})
+        except taskd.InvalidRequest as error:
+            codes.append(error.code)
+            raise
+
+    with worker, pytest.raises(taskd.RunFailed, match=f"at most {size} are allowed"):
+        flow.result(run_id := flow.submit())
+    assert (codes, client.get(run_id).attempt) == (["TOO_LARGE"], 1)
+
+
+@pytest.mark.parametrize("timeout", [-1, -0.001, timedelta(seconds=-1)])
+def test_an_ask_with_a_negative_timeout_sends_nothing(client: taskd.Client, worker: taskd.Worker, timeout: Any) -> None:
+    @worker.task(idempotency_key="only")
+    def flow(ctx: taskd.Context) -> object:
+        return ctx.wait_for("add")
+
+    run_id = flow.submit()
+    with pytest.raises(taskd.InvalidRequest, match="pass 0 seconds or more"):
+        client.ask(run_id, "add", "refused", timeout=timeout)
+    with pytest.raises(taskd.InvalidRequest, match="pass 0 seconds or more"):
+        asyncio.run(flow.aask({}, "add", "refused", timeout=timeout))
+    client.signal(run_id, "add", "sent")
+    with worker:
+        assert flow.result(run_id) == "sent"

@@ -51,7 +51,7 @@ export interface SignalOptions<S = any> extends TaskSignalOptions {
 
 /** Limits how long `ask` waits for the reply. Neither option takes the signal back. */
 export interface ReplyOptions extends AbortOptions {
-  /** The call rejects with DEADLINE after this long. Default: no timeout. */
+  /** The call rejects with DEADLINE after this long. It must not be negative. Default: no timeout. */
   readonly timeoutMs?: number | undefined;
 }
 

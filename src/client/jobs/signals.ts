@@ -44,8 +44,10 @@ export class Signals {
     { timeoutMs = Number.POSITIVE_INFINITY, signal }: ReplyOptions,
     task?: DeclaredTask,
   ): Promise<unknown> {
-    if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs)) {
-      throw invalid(`timeoutMs is ${shown(timeoutMs)}: give a number of milliseconds`);
+    if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0)) {
+      throw invalid(
+        `timeoutMs is ${shown(timeoutMs)}: give a number of milliseconds from 0, or leave it out for no limit`,
+      );
     }
     checkSignal(signal);
     const { clock } = this.#sources;

@@ -6,7 +6,7 @@
  */
 
 import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { retryErrorKey } from '../../base/thrown.js';
+import { neverRetried } from '../../base/thrown.js';
 import {
   type OutputValue,
   outputBytes,
@@ -146,5 +146,5 @@ function errorOf({ code, message }: Refusal): Error {
   const error = new TaskdError(code, message);
   const isLimit = code === ErrorCode.QUOTA || code === ErrorCode.TOO_LARGE;
   // Another attempt would reach the limit too.
-  return isLimit ? Object.defineProperty(error, retryErrorKey, { value: 'NonRetryable' }) : error;
+  return isLimit ? neverRetried(error) : error;
 }

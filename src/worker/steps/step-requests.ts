@@ -1,7 +1,9 @@
 /** Checks the arguments of `step`, `sleep`, `waitFor`, `call`, `setStatus` and `reply`. Each function throws INVALID or TOO_LARGE. */
+
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkBoolean, checkFunction, checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { neverRetried } from '../../base/thrown.js';
 import { checkedUses } from '../../model/budgets.js';
 import { isTask } from '../../model/declared-task.js';
 import {
@@ -209,7 +211,8 @@ export function statusStep(name: string, status: unknown, format: PayloadFormat)
 export function checkStatusSize({ length }: Uint8Array): void {
   if (length <= statusBytesMax) return;
   const problem = `the status has ${length} bytes; at most ${statusBytesMax} are allowed`;
-  throw new TaskdError(ErrorCode.TOO_LARGE, `${problem}: give setStatus a summary, and keep the rest elsewhere`);
+  const remedy = 'give setStatus a summary, and keep the rest elsewhere';
+  throw neverRetried(new TaskdError(ErrorCode.TOO_LARGE, `${problem}: ${remedy}`));
 }
 
 /** `wait` is the id of the entry that has opened the signal's wait. */

@@ -76,3 +76,19 @@ t.test('wrong requests are refused, and a signal that is not JSON is marked', as
   await other.runs.signal(id, 'coded', 1);
   t.match((await post('waits', { name: 'coded' })).body, { form: 'undecodable' });
 });
+
+t.test('a value that is too large gets a 413, and leaves the attempt to a final report', async (t) => {
+  const { id, take } = await flow(t, 'large', {});
+  const { post } = await take();
+  const tooLarge = { status: 413, body: { error: { code: 'TOO_LARGE' } } };
+  t.match(await post('statuses', { number: 1, value: 'x'.repeat(2 ** 16) }), tooLarge);
+  t.match(await post('reports', { restart: true, arguments: 'x'.repeat(2 ** 26) }), tooLarge);
+  t.equal((await post('reports', { error: 'too large', final: true })).status, 204);
+  t.match(await client.runs.result(id), { state: 'DEAD', attempt: 1 });
+});
+
+t.test('an ask with a negative wait sends nothing', async (t) => {
+  const { id, take } = await flow(t, 'negative', {});
+  t.match(await ask('POST', `/runs/${id}/asks?waitMs=-1`, { body: { name: 'add' } }), { status: 400 });
+  t.match((await (await take()).post('waits', { name: 'add' })).body, { state: 'waiting' });
+});

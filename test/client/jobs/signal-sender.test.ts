@@ -92,6 +92,11 @@ t.test('bad input is refused by name, and stores nothing', (t) =>
       await t.rejects(send(cart, user, 'add', 1, { submit: work } as never), /submit/);
     }
     await t.rejects(client.ask(cart, user, 'add', 1, { timeoutMs: '5' as never }), /timeoutMs/);
+    for (const timeoutMs of [-1, Number.NEGATIVE_INFINITY]) {
+      const refusal = { codeName: 'INVALID', message: /^timeoutMs is -/ };
+      await t.rejects(client.ask(cart, user, 'add', 1, { timeoutMs }), refusal);
+      await t.rejects(client.runs.ask('0:1', 'add', 1, { timeoutMs }), refusal);
+    }
     await t.rejects(client.ask(cart, user, 'add', 1, { signal: AbortSignal.abort('over') }));
     t.same(await client.apps.list(), []);
   }),
@@ -109,7 +114,10 @@ t.test('a signal that no run takes is refused, also if only the history has its 
       for (const { runs } of [client, newClient()]) {
         for (const run of [id, key])
           await t.rejects(runs.signal(run, 'go'), { code: CONFLICT, message: `run ${id} is already SUCCEEDED` });
-        await t.rejects(runs.signal(key, 'go', 1, { submit: { processor: 'noop' } }), { code: CONFLICT, message: /ended as SUCCEEDED/ });
+        await t.rejects(runs.signal(key, 'go', 1, { submit: { processor: 'noop' } }), {
+          code: CONFLICT,
+          message: /ended as SUCCEEDED/,
+        });
         await t.rejects(runs.signal(`${id}0000`, 'go'), { code: NOT_FOUND, message: /there is no run/ });
         await t.rejects(runs.signal('99:1', 'go'), { code: NOT_FOUND, message: /no shard 99/ });
         await t.rejects(runs.signal({ ...key, idempotencyKey: 'k' }, 'go'), { code: NOT_FOUND, message: /app "a"/ });

@@ -136,8 +136,8 @@ class _BaseContext:
         """
         self._journal.check_restart()
         sent, _ = self._processor._carried(arguments)
-        self._journal.has_called_restart = True
         restart = Restart(Payload(None) if arguments is None else sent.copy())
+        self._journal.has_called_restart = True
         return restart  # type: ignore[misc]  # `NoReturn` fits the processor's own return type.
 
     def _signals_of(self, given: str | Sequence[str]) -> str | list[str]:

@@ -12,7 +12,7 @@ from ._errors import InvalidRequest, TaskdError
 from ._lease import Lease
 from ._model import Json
 from ._numbered import StoredStatuses, status_entry
-from ._packing import json_text, pack
+from ._packing import check_size, pack
 from ._payloads import Payload
 from ._turns import Turns
 
@@ -45,11 +45,8 @@ class Notes:
     def status(self, value: object, latest: float, *, may_be_overtaken: bool) -> Note:
         """See `StoredStatuses.find`."""
         payload = pack(value, "the status", "note")
-        if (size := len(json_text(payload.json).encode(errors="backslashreplace"))) > _STATUS_BYTES_MAX:
-            cause = f"the status has {size} bytes; at most {_STATUS_BYTES_MAX} are allowed"
-            error = InvalidRequest(f"{cause}: give set_status a summary, and keep the rest elsewhere")
-            error.code = "TOO_LARGE"
-            raise error
+        remedy = "give set_status a summary, and keep the rest elsewhere"
+        check_size(payload, _STATUS_BYTES_MAX, "the status has", remedy)
         number = self._statuses.find(latest, payload.json, may_be_overtaken=may_be_overtaken)
         return self._add(status_entry(number), "statuses", {"number": number}, payload)
 

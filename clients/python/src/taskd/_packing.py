@@ -79,6 +79,14 @@ _encoder = json.JSONEncoder(
 )
 
 
+def check_size(payload: Payload, bytes_max: int, subject: str, remedy: str) -> None:
+    """`subject` begins the message, such as "the status has"."""
+    if (size := len(json_text(payload.json).encode(errors="backslashreplace"))) > bytes_max:
+        error = InvalidRequest(f"{subject} {size} bytes; at most {bytes_max} are allowed: {remedy}")
+        error.code = "TOO_LARGE"
+        raise error
+
+
 def to_json(value: Any) -> Any:
     """Returns a copy of the value's JSON."""
     return json.loads(json_text(pack(value, purpose="note").json))

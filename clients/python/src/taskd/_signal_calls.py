@@ -92,6 +92,8 @@ class ReplyWait:
     """Surrounds the requests of one `ask`. Send `request` until `is_over` accepts its answer."""
 
     def __init__(self, signal: Outgoing, timeout: Duration | None) -> None:
+        if timeout is not None and seconds(timeout) < 0:
+            raise InvalidRequest(f"timeout is {timeout!r}: pass 0 seconds or more, or None for no limit")
         self._signal = signal
         self._end = math.inf if timeout is None else time.monotonic() + seconds(timeout)
         self._accepted: Json | None = None
