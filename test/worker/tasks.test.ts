@@ -7,6 +7,7 @@ import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import { runProcessor } from '../../src/worker/testing.js';
 import { type DeclaredTask, type TaskContext, task, Worker } from '../../src/worker/worker.js';
 import { onStage, Peak, range, type Stage } from '../roles/scheduler/policy-world.js';
+import { MemoryLogger } from '../support/rpc-pair.js';
 import t from '../support/tap.js';
 
 const app = 'a';
@@ -314,30 +315,35 @@ t.test('wrong declarations and workers are refused by name', async (t) => {
     t.throws(() => new Worker({ servers: '127.0.0.1:1', ...options } as never), invalid(message));
 });
 
-t.test('a processor object is refused with each option that it would ignore', async (t) => {
-  const ignored = (x: object): unknown => {
-    try {
-      new Worker({ servers: '127.0.0.1:1', app, processors: { x: x as never } });
-      return [];
-    } catch (error) {
-      return [/can't have (.*?):/.exec(String(error))?.[1]];
-    }
-  };
-  const [schema, run] = [z.unknown(), fail];
-  t.same(ignored({ schema, run, slots: 1, retry: {}, runIn: 'process' }), ['slots, retry, runIn']);
-  t.same(ignored({ process: run, start: run, schema }), ['schema']);
-  t.same(ignored({ batch: { size: 2, waitMs: 0 }, run, close: run }), ['close']);
-  t.same(ignored({ schema, run, stepRetry: {}, pool: 'for its own use' }), []);
-  t.same(
-    ignored(
-      new (class {
-        timeoutMs = 5;
-        process = run;
-      })(),
-    ),
-    [],
-  );
-});
+t.test(
+  'a processor object names each option that it would ignore, and is refused unless these may be its own fields',
+  async (t) => {
+    const ignored = (x: object): unknown => {
+      const logger = new MemoryLogger();
+      const named = (text: string) => /ignores (.*?):/.exec(text)?.[1];
+      try {
+        new Worker({ servers: '127.0.0.1:1', app, logger, processors: { x: x as never } });
+        return logger.lines.map(({ message }) => named(message));
+      } catch (error) {
+        return `refused: ${named(String(error))}`;
+      }
+    };
+    const [schema, run] = [z.unknown(), fail];
+    t.same(ignored({ schema, run, slots: 1, retry: {}, runIn: 'process' }), 'refused: slots, retry, runIn');
+    t.same(ignored({ process: run, start: run, schema }), ['schema']);
+    t.same(ignored({ batch: { size: 2, waitMs: 0 }, run, close: run }), 'refused: close');
+    t.same(ignored({ schema, run, stepRetry: {}, pool: 'for its own use' }), []);
+    t.same(
+      ignored(
+        new (class {
+          timeoutMs = 5;
+          process = run;
+        })(),
+      ),
+      [],
+    );
+  },
+);
 
 t.test('runProcessor takes tasks, also as children', async (t) => {
   const send = task({

@@ -53,10 +53,10 @@ export class ProcessorTable {
       if (isTask(processor)) throw invalid(`processor "${name}" is a task: list it in the option tasks`);
       const options = ignoredOptions(processor, this.#add(name, processor));
       if (options.length === 0) continue;
-      const problem = `processor "${name}" can't have ${options.join(', ')}`;
-      throw invalid(
-        `${problem}: declare it with task() and list it in the option tasks, or rename a field of your own`,
-      );
+      const problem = `processor "${name}" ignores ${options.join(', ')}: declare it with task(), and list it in the option tasks`;
+      // An object with `process` may have such a field for its own use.
+      if ('process' in (processor as object)) logger.warn({ processor: name, options }, problem);
+      else throw invalid(problem);
     }
     for (const task of tasks) {
       if (this.processors.has(task.name))
