@@ -75,8 +75,8 @@ export class Marks {
     return this.#byId.size;
   }
 
-  has(name: string): boolean {
-    return this.#byName.has(name);
+  has(nameOrId: string | number): boolean {
+    return typeof nameOrId === 'string' ? this.#byName.has(nameOrId) : this.#byId.has(nameOrId);
   }
 
   values(): IterableIterator<Readonly<Mark>> {

@@ -30,7 +30,8 @@ def coded(kind: type[taskd.TaskdError], code: str | None) -> taskd.TaskdError:
 
 @pytest.mark.parametrize(("options", "slots", "prefetch"), [({}, 10, 256), ({"slots": 1}, 1, 0)])
 def test_the_default_login(options: Any, slots: int, prefetch: int) -> None:
-    abilities = dict.fromkeys(("steps", "announcesSteps", "undoesSteps", "checksSteps", "resumable"), True)
+    names = ("steps", "announcesSteps", "undoesSteps", "checksSteps", "loadsValues", "resumable")
+    abilities = dict.fromkeys(names, True)
     profile = {"name": socket.gethostname(), "tags": [], "processors": ["work"], "slots": slots, "prefetch": prefetch}
     assert FakeServer().serve(pause, **options).bodies("workers") == [profile | abilities]
 

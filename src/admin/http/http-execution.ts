@@ -6,7 +6,7 @@ import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { LeasePhase } from '../../worker/lease-core.js';
 import type { TaskContext } from '../../worker/processors/processor.js';
-import type { Step, Uses } from '../../worker/steps/journal-link.js';
+import type { Step, Uses, ValuePlace } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpLinger } from './http-linger.js';
 import type { TryEnd } from './http-marks.js';
@@ -18,6 +18,7 @@ import {
   type StepRequest,
   type ToldStep,
 } from './http-steps.js';
+import { HttpValues } from './http-values.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
 import { StepPermits } from './step-permits.js';
@@ -60,6 +61,8 @@ export interface StepUse {
   readonly undoesSteps?: boolean;
   /** True if the worker holds back what doesn't fit a run's stored steps. */
   readonly checksSteps?: boolean;
+  /** True if the worker asks for the values that a list of steps leaves out. */
+  readonly loadsValues?: boolean;
   /** True if the worker can't say which steps are not cancellable, so that a cancel refuses none unless the run is undoing. */
   readonly beginsStepsAfterCancel?: boolean;
 }
@@ -76,6 +79,7 @@ export type Mismatch = { readonly step: string; readonly missing: string };
  */
 export class HttpExecution {
   readonly steps: HttpSteps;
+  readonly values: HttpValues;
   readonly permits: StepPermits;
   readonly payments: StepPayments;
   readonly log: ResumedLog;
@@ -86,7 +90,8 @@ export class HttpExecution {
   readonly #linger: HttpLinger;
   #timer: Timer | undefined;
 
-  constructor(context: TaskContext, use: StepUse, isDraining: () => boolean) {
+  /** See `HttpValues` for `fail`. */
+  constructor(context: TaskContext, use: StepUse, isDraining: () => boolean, fail: (cause: Error) => Error) {
     const { announcesSteps: announces = false, undoesSteps: undoes = false, beginsStepsAfterCancel: isLenient } = use;
     this.#attempt = AttemptContext.attemptOf(context);
     const { link: journalLink, start: journalStart, acceptance } = this.#attempt.flow;
@@ -102,7 +107,9 @@ export class HttpExecution {
     const journal = {
       store: (steps: readonly Step[]) => acceptance.store(journalLink, steps),
       read: (from: number) => journalLink.read(from),
+      load: (place: ValuePlace) => journalLink.load!(place),
     };
+    this.values = new HttpValues(journalLink, this.#attempt.app, use.loadsValues === true, fail);
     const start = isLenient ? { ...journalStart, beginsStepsAfterCancel: true } : journalStart;
     // A draining HTTP worker finishes its runs.
     this.steps = new HttpSteps(journal, start, () => (this.permits.isHeld ||= !isDraining()), use.checksSteps);
@@ -206,7 +213,7 @@ export class HttpExecution {
     const hasEnded = ({ step }: StepRequest): boolean =>
       (this.steps.find(step.name)?.step.state ?? 'waiting') !== 'waiting';
     if (requests.some(hasEnded) && !this.#mayGoOn()) return this.#dismiss();
-    return requests.map(({ kind, step: request }) => {
+    const told = requests.map(({ kind, step: request }): ToldStep => {
       const { name } = request;
       if (this.steps.find(name) !== undefined) return this.steps.tell(name);
       // Otherwise the wait was deferred, or the call denied. The worker suspends the run, as for any open wait, and its next execution asks again.
@@ -214,6 +221,7 @@ export class HttpExecution {
       const step = { name, kind, state, startedMs: this.#clock.wallMs() } as const;
       return { step, outcome: undefined, isSeen: false };
     });
+    return this.values.whole(told);
   }
 
   /** Like `HttpSteps.cancel`. Resolves with the part's state. */
@@ -223,7 +231,12 @@ export class HttpExecution {
     this.payments.end(name);
     await this.steps.cancel({ ...request, step: this.#traced(request.step) });
     this.permits.ended(name);
-    return this.steps.tell(name);
+    return (await this.values.whole([this.steps.tell(name)]))[0]!;
+  }
+
+  /** Resolves with the first of these steps, and their values. */
+  async load(names: readonly string[]): Promise<ToldStep[]> {
+    return this.values.first(await this.steps.named(names));
   }
 
   async patched(name: string, reached: readonly string[], trail?: readonly string[]): Promise<boolean> {
@@ -240,8 +253,9 @@ export class HttpExecution {
       const changed = this.steps.changed(known);
       await orAfter(this.#clock, changesMsMax, linger ? Promise.race([changed, linger.over]) : changed, () => {});
     }
-    const changes = this.steps.changesSince(known);
-    return linger?.isOver && changes.entries <= known ? { ...changes, mustLeave: true } : changes;
+    const { steps, entries } = this.steps.changesSince(known);
+    const mustLeave = linger?.isOver && entries <= known;
+    return { steps: await this.values.listed(steps), entries, ...(mustLeave && { mustLeave }) };
   }
 
   /** For a pause. Resolves like `StepPermits.hold`. */

@@ -18,14 +18,17 @@ import { isAside, type PastCheck } from '../../model/past-check.js';
 import { replayRulesConversations } from '../../model/replay-rules.js';
 import { beginsWait, isMarkEntry, ownCancel } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type {
-  JournalEntry,
-  JournalLink,
-  JournalStart,
-  LeftOff,
-  Refusal,
-  SignalsRead,
-  Step,
+import {
+  isLoadable,
+  type JournalEntry,
+  type JournalLink,
+  type JournalStart,
+  type LeftOff,
+  placeOfValue,
+  type Refusal,
+  type SignalsRead,
+  type Step,
+  type ValuePlace,
 } from '../../worker/steps/journal-link.js';
 import { isDueWithin } from '../../worker/steps/linger.js';
 import { isTimeName, patchName, stepKey, waitName } from '../../worker/steps/step-keys.js';
@@ -70,6 +73,8 @@ export interface ToldStep extends ListedStep {
   readonly repliesTo?: string;
   /** For an undo: the name of its step. */
   readonly undoes?: string;
+  /** Set if its value can be loaded. `isLeftOut`: `outcome` lacks it. */
+  readonly loadable?: { readonly place: ValuePlace; readonly isLeftOut: boolean };
   /** The entry that has the error of a failed step or call. */
   readonly failure?: Step;
   /** Set for a step with a failed try. `isDue`: the next try may begin. */
@@ -98,7 +103,7 @@ export class HttpSteps {
   defersWaits = false;
   /** A step with a larger value is read back after it was stored, so that a stand-in replaces the value. */
   heldBytesMax: number = Number.POSITIVE_INFINITY;
-  readonly #link: Pick<JournalLink, 'store' | 'read'>;
+  readonly #link: Pick<JournalLink, 'store' | 'read' | 'load'>;
   readonly #start: JournalStart;
   readonly #mustSuspend: () => void;
   readonly #marks = new HttpMarks();
@@ -108,6 +113,8 @@ export class HttpSteps {
   #toldUndos = new Set<string>();
   /** The entries of each step, without marks. The steps are in the order of their last entries. */
   readonly #byName = new Map<string, taskd.StepEntry[]>();
+  /** For the steps whose values can be loaded, by name. A value is dropped when the worker gets it. */
+  readonly #loadable = new Map<string, NonNullable<ToldStep['loadable']>>();
   readonly #names = new Map<number, string>();
   /** The name of each entry's step, by index. A mark has none. */
   readonly #nameAt: (string | undefined)[] = [];
@@ -153,7 +160,12 @@ export class HttpSteps {
   readonly #mutex = new Mutex();
 
   /** `mustSuspend` is called for each answer with `StoreAnswer.isDraining`. */
-  constructor(link: Pick<JournalLink, 'store' | 'read'>, start: JournalStart, mustSuspend: () => void, checks = false) {
+  constructor(
+    link: Pick<JournalLink, 'store' | 'read' | 'load'>,
+    start: JournalStart,
+    mustSuspend: () => void,
+    checks = false,
+  ) {
     this.#past = checks && !start.isCancelled ? new HttpPast(start) : undefined;
     this.#mustSuspend = mustSuspend;
     this.#link = link;
@@ -441,6 +453,15 @@ export class HttpSteps {
     });
   }
 
+  /** Resolves after `resume` and the earlier requests. Rejects with INVALID unless all these steps are stored. */
+  named(names: readonly string[]): Promise<ToldStep[]> {
+    return this.#mutex.run(async () => {
+      const missing = names.find((name) => !this.#byName.has(name));
+      if (missing === undefined) return names.map((name) => this.find(name)!);
+      throw invalid(`the run has no step ${shown(missing)}: send the "name" that the step has in "steps"`);
+    });
+  }
+
   /** The ids of those of these waits that are stored. */
   waitIds(names: readonly string[]): number[] {
     return names.flatMap((name) => this.#byName.get(name)?.[0]?.id ?? []);
@@ -519,6 +540,7 @@ export class HttpSteps {
     const flags = {
       ...(checks && { checks }),
       ...(mustFit && ({ mustFit: true } as const)),
+      ...(this.#loadable.has(name) && { loadable: this.#loadable.get(name)! }),
       ...(last.isOwnCancel && ({ isOwnCancel: true } as const)),
     };
     const listed = { ...this.#get(name), isSeen: this.#isSeen(name), order, ...flags };
@@ -550,6 +572,11 @@ export class HttpSteps {
     if (this.#untold.delete(name) && told.step.state !== 'waiting') this.#inferred.push(name);
     if (told.step.state === 'waiting') this.#awaited.add(name);
     else this.#awaited.delete(name);
+    if (told.loadable?.isLeftOut === false) {
+      const entry = this.#byName.get(name)!.at(-1)!;
+      entry.step = taskd.Step.create({ ...entry.step, value: null });
+      this.#loadable.set(name, { ...told.loadable, isLeftOut: true });
+    }
     return told;
   }
 
@@ -676,7 +703,7 @@ export class HttpSteps {
     }
   }
 
-  #note({ id, step, childRun = '', appendMs = 0 }: JournalEntry): void {
+  #note({ id, step, childRun = '', appendMs = 0, leftOut }: JournalEntry): void {
     const last = this.#length++;
     if (step.kind === StepKind.STEP_KIND_CANCEL) {
       this.#cancelled.add(step.cancels!);
@@ -700,6 +727,9 @@ export class HttpSteps {
       if (!step.inOrder) for (const index of this.#closings) this.#sharedPlaces.set(index, last);
       this.#closings = [];
     }
+    if (this.#link.load !== undefined && (leftOut !== undefined || isLoadable(step)))
+      this.#loadable.set(name, { place: placeOfValue({ id, step }, last), isLeftOut: leftOut !== undefined });
+    else this.#loadable.delete(name);
     const entries = this.#byName.get(name) ?? [];
     entries.push(taskd.StepEntry.create({ id, step: taskd.Step.create(step), childRun, appendMs }));
     this.#byName.delete(name);

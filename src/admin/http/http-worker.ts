@@ -1,6 +1,7 @@
 import { BoundedMap } from '../../base/bounded-map.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
+import { thrownMessage } from '../../base/thrown.js';
 import { type BatchSettings, stepsInBatch } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
 import { endlessWaits, timedWaits } from '../../model/result-waits.js';
@@ -56,13 +57,15 @@ export interface HttpRun {
   readonly processor: string;
   readonly arguments: Uint8Array;
   readonly context: TaskContext;
-  /** For a worker that uses steps: what earlier executions have stored. Undefined until it is loaded. */
-  stored?: {
-    readonly steps: readonly ToldStep[];
-    readonly entries: number;
-    readonly undos: readonly OpenUndo[];
-    readonly isHalfway: boolean;
-  };
+  /** For a worker that uses steps: what earlier executions have stored. Undefined until it is loaded, and once it is given. */
+  stored?:
+    | undefined
+    | {
+        readonly steps: readonly ToldStep[];
+        readonly entries: number;
+        readonly undos: readonly OpenUndo[];
+        readonly isHalfway: boolean;
+      };
   /** True if the worker had no free slot when the run was sent. */
   isAhead?: boolean;
   /** For a batch processor: the number that the runs of one batch share. */
@@ -176,6 +179,7 @@ export class HttpWorker {
       announcesSteps = false,
       undoesSteps = false,
       checksSteps = false,
+      loadsValues = false,
       beginsStepsAfterCancel = false,
       slots = Number.POSITIVE_INFINITY,
       heldStepBytesMax = Number.POSITIVE_INFINITY,
@@ -185,7 +189,7 @@ export class HttpWorker {
   ) {
     this.id = id;
     this.#usesSteps = steps;
-    this.#stepUse = { announcesSteps, undoesSteps, checksSteps, beginsStepsAfterCancel };
+    this.#stepUse = { announcesSteps, undoesSteps, checksSteps, loadsValues, beginsStepsAfterCancel };
     this.#slots = slots;
     this.#heldStepBytesMax = heldStepBytesMax;
     this.batches = batches ?? new Map();
@@ -278,7 +282,12 @@ export class HttpWorker {
       run.isGiven = true;
       run.execution?.permits.given();
     }
-    return runs;
+    return runs.map((run) => {
+      if (run.stored === undefined) return run;
+      const given = { ...run };
+      run.stored = undefined;
+      return given;
+    });
   }
 
   /**
@@ -614,7 +623,13 @@ export class HttpWorker {
   }
 
   async #load(run: HeldRun): Promise<void> {
-    run.execution = new HttpExecution(run.context, this.#stepUse, () => this.#isDraining);
+    const fail = (error: unknown): Error => {
+      if (this.#runs.get(run.leaseToken) === run) this.#runs.delete(run.leaseToken);
+      run.execution!.end();
+      run.reject(error);
+      return new TaskdError(ErrorCode.NOT_FOUND, `${thrownMessage(error)}: give the run up`);
+    };
+    run.execution = new HttpExecution(run.context, this.#stepUse, () => this.#isDraining, fail);
     run.execution.steps.heldBytesMax = this.#heldStepBytesMax;
     try {
       if (run.isGiven) {
@@ -624,12 +639,12 @@ export class HttpWorker {
           AttemptContext.attemptOf(run.context).adoption!.earlier!.storedSteps > 0,
         );
       }
-      const { steps } = run.execution;
-      run.stored = { steps: await steps.load(), entries: steps.length, undos: steps.undos, isHalfway: steps.isHalfway };
+      const { steps, values } = run.execution;
+      const listed = await values.listed(await steps.load());
+      run.stored = { steps: listed, entries: steps.length, undos: steps.undos, isHalfway: steps.isHalfway };
       if (this.#runs.get(run.leaseToken) === run) this.#poll?.end();
     } catch (error) {
-      if (this.#runs.get(run.leaseToken) === run) this.#runs.delete(run.leaseToken);
-      run.reject(error);
+      fail(error);
     }
   }
 

@@ -78,8 +78,8 @@ export class HttpWorkers {
     const { app, name, processors, slots, resumes } = profile;
     checkName(app, 'the app');
     for (const processor of processors) checkName(processor, 'a processor');
-    if (profile.announcesSteps && !profile.steps) {
-      throw new TaskdError(ErrorCode.INVALID, '"announcesSteps" is only for workers with steps: add "steps": true');
+    for (const name of ['announcesSteps', 'loadsValues'] as const) {
+      if (profile[name] && !profile.steps) throw invalid(`"${name}" is only for workers with steps: add "steps": true`);
     }
     for (const name of ['undoesSteps', 'checksSteps'] as const) {
       if (!profile[name] || profile.announcesSteps) continue;

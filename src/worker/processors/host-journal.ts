@@ -6,11 +6,13 @@ import type { Attempt } from '../attempts/attempt.js';
 import type {
   JournalLink,
   JournalPage,
+  LoadedValue,
   PaymentLink,
   Refusal,
   RemoteSteps,
   Step,
   StoreAnswer,
+  ValuePlace,
 } from '../steps/journal-link.js';
 import { type PaymentRequest, performPayment, remotePayments } from './host-payments.js';
 
@@ -23,6 +25,7 @@ type Request =
   | { readonly method: 'throttle'; readonly budget: string; readonly delayMs: number }
   | { readonly method: 'store'; readonly steps: readonly Step[] }
   | { readonly method: 'read'; readonly from: number }
+  | { readonly method: 'load'; readonly place: ValuePlace }
   | { readonly method: 'linger'; readonly limitMs: number; readonly mayBeAtWork: boolean };
 
 export interface JournalCall {
@@ -72,6 +75,10 @@ export class RemoteJournal implements JournalLink {
 
   read(from: number): Promise<JournalPage> {
     return this.#call({ method: 'read', from });
+  }
+
+  load(place: ValuePlace): Promise<LoadedValue> {
+    return this.#call({ method: 'load', place });
   }
 
   linger(limitMs: number, mayBeAtWork: boolean): Promise<void> {
@@ -182,6 +189,8 @@ export class HostSteps implements RemoteSteps {
         return link.store(request.steps);
       case 'read':
         return link.read(request.from);
+      case 'load':
+        return link.load!(request.place);
       case 'linger':
         return link.linger(request.limitMs, request.mayBeAtWork);
     }

@@ -12,7 +12,7 @@ import type { JournalLink, JournalStart, LeftOff, SignalsRead, Step, StepHost, U
 import type { StepTry } from './output-origin.js';
 import type { ParsingAttempt } from './reparse.js';
 import type { Slot, SlotKind } from './slot.js';
-import { StepPromise } from './step-promise.js';
+import { type Reading, StepPromise } from './step-promise.js';
 import type { Undo } from './step-requests.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
 
@@ -27,17 +27,20 @@ export interface AskOwner {
   cancelCalled(ask: Ask): Promise<unknown>;
 }
 
+const ignore = (): void => {};
+const fulfilled = StepPromise.create((resolve) => resolve(undefined));
+
 /** One call of `step`, `sleep`, `waitFor` or `call`, or one note. */
 export class Ask {
   /** The name in the journal. That of a wait or a status is provisional until the journal was read. */
   name: string;
   /** For these: returns that name. */
-  declare find?: () => string;
+  declare find?: (() => string) | undefined;
   readonly kind: SlotKind;
-  readonly promise: StepPromise;
+  /** After `fulfil`, this is another promise, without the value. */
+  promise: StepPromise;
   /** How many outcomes had been handed out before it. */
   readonly handsBefore: number;
-  declare resolve: (value: unknown) => void;
   declare reject: (error: unknown) => void;
   /** Begins a try of the step, or returns the entry that opens the wait. Undefined once the outcome is handed out. */
   begin: (() => Step | undefined) | undefined;
@@ -70,11 +73,15 @@ export class Ask {
   /** Only for a call of a task: the classes that the task lists. */
   declare classes?: Classes | undefined;
   /** Only for a step or a call that declares an undo. */
-  declare undo?: Undo;
+  declare undo?: Undo | undefined;
   /** Only for an undo: the id of its mark. */
   declare undoes?: number;
 
+  /** Only for a `waitFor` that has got its signal. */
+  declare private reading?: Reading;
+
   readonly #owner: AskOwner;
+  #resolve: (value: unknown) => void = ignore;
 
   constructor(kind: SlotKind, name: string, handsBefore: number, owner: AskOwner) {
     this.#owner = owner;
@@ -82,9 +89,24 @@ export class Ask {
     this.name = name;
     this.handsBefore = handsBefore;
     this.promise = StepPromise.create((resolve, reject) => {
-      this.resolve = resolve;
+      this.#resolve = resolve;
       this.reject = reject;
     }, this);
+  }
+
+  /** See `StepPromise.wasRead`. Only for a `waitFor`. */
+  get wasRead(): boolean {
+    return this.reading?.wasRead ?? StepPromise.wasRead(this.promise);
+  }
+
+  /** The execution keeps each request until it ends. So this drops all that can lead to a result, also the code's closures. */
+  fulfil(value: unknown): void {
+    if (this.kind === 'waitFor') this.reading = StepPromise.readingOf(this.promise);
+    this.#resolve(value);
+    this.promise = fulfilled;
+    this.#resolve = this.reject = ignore;
+    if (this.undo !== undefined) this.undo = undefined;
+    if (this.find !== undefined) this.find = undefined;
   }
 
   awaitedChanged(isAwaited: boolean): void {

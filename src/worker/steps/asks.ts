@@ -253,9 +253,9 @@ export class Asks implements AskOwner {
     ask.begin = undefined;
     if (outcome.kind === StepKind.STEP_KIND_SIGNAL) return this.#handSignal(ask, outcome);
     try {
-      if (ask.isTime && !slot.hasFailed) ask.resolve(slot.appendMs ?? this.#shared.clock.wallMs());
+      if (ask.isTime && !slot.hasFailed) ask.fulfil(slot.appendMs ?? this.#shared.clock.wallMs());
       else if (outcome.kind !== StepKind.STEP_KIND_FAILURE) {
-        ask.resolve(
+        ask.fulfil(
           ask.isNote || ask.undoes !== undefined
             ? undefined
             : valueOfOutcome(slot, outcome, this.#shared.attempt.format),
@@ -290,7 +290,7 @@ export class Asks implements AskOwner {
       this.#shared.unsettled.add(ask);
       this.#shared.core.leave(leftOff);
     };
-    const give = (message: unknown): void => void (message !== undefined && ask.resolve(message));
+    const give = (message: unknown): void => void (message !== undefined && ask.fulfil(message));
     try {
       const message = messageOf(this.#shared, ask, signal, leave);
       if (message instanceof Promise) return message.then(give, refuse);

@@ -9,6 +9,7 @@
  * ```
  * These rules make each execution of a run take the same branches:
  * - Of the outcomes that the processor awaits, the one that is first in the journal is handed out, one a turn.
+ * - If its value was left out, that is loaded first. No other outcome overtakes it meanwhile.
  * - Nothing begins while there is such an outcome, or before the journal was read. Only before a timer, new waits are opened,
  *   because their signals may overtake it: see `Step.before_entry`.
  * - What the code has cancelled doesn't begin. Its outcome is the first that is stored for it, as always.
@@ -71,6 +72,13 @@ export interface Manner {
   readonly uses?: unknown;
   readonly undo?: unknown;
   readonly isAside?: true;
+  /** The code doesn't get its value back. */
+  readonly isNote?: true;
+}
+
+export interface Load<A> {
+  readonly kind: 'load';
+  readonly slot: Slot<A>;
 }
 
 export interface Hand<A> {
@@ -81,6 +89,7 @@ export interface Hand<A> {
 
 /**
  * - `hand`: settle the slot's promise.
+ * - `load`: get the value that is `leftOut`, and call `loaded`. This action repeats until then.
  * - `begin`: call the function of each step, and `store` the entry that opens each wait. If a slot's `mark` is
  *   'storing', only `store` that. Otherwise, if it has a `payment`, only pay for it.
  * - `abort`: abort the signal of each step's try, because the code has cancelled it.
@@ -89,6 +98,7 @@ export interface Hand<A> {
  */
 export type Action<A> =
   | Hand<A>
+  | Load<A>
   | { readonly kind: 'begin' | 'abort'; readonly slots: readonly Slot<A>[] }
   | { readonly kind: 'idle' }
   | { readonly kind: 'suspend'; readonly isReady: boolean };
@@ -514,6 +524,11 @@ export class ExecutionCore<A extends Manner> {
     this.#length = Math.max(this.#length, length);
   }
 
+  loaded(slot: Slot<A>, value: Uint8Array): void {
+    slot.outcome = { ...slot.outcome, value };
+    slot.leftOut = undefined;
+  }
+
   /** Call this once a turn. Afterwards, store the outbox. Undefined: nothing can be done until there is new input. */
   next(): Action<A> | undefined {
     if (!this.isLoaded) return undefined;
@@ -523,7 +538,7 @@ export class ExecutionCore<A extends Manner> {
     const overtaking = this.#overtaking();
     if (overtaking !== undefined) return this.#beginBeforeTimer(overtaking);
     const hand = this.nextOutcome();
-    this.#hasJustHanded = hand !== undefined;
+    this.#hasJustHanded = hand?.kind === 'hand';
     if (hand !== undefined) return hand;
     if (this.isStopped) return this.isBusy || this.#awaited.size === 0 ? undefined : suspendReady;
     if (this.#committing.size > 0 || this.#outcomes.size > 0) return undefined;
@@ -696,7 +711,7 @@ export class ExecutionCore<A extends Manner> {
   }
 
   /** The part of `next` that only hands out outcomes. */
-  nextOutcome(): Hand<A> | undefined {
+  nextOutcome(): Hand<A> | Load<A> | undefined {
     const first = this.#firstOutcome;
     if (this.#opening.length > 0) {
       if (!this.isStopped && (this.isBehind || this.#opening.some(({ state }) => state === 'storing')))
@@ -704,6 +719,7 @@ export class ExecutionCore<A extends Manner> {
       this.#opening = [];
     }
     if (first?.mark === 'removing' || (this.isCancelling && this.isBusy && first?.hasFailed)) return undefined;
+    if (first?.leftOut !== undefined && !first.ask!.isNote) return { kind: 'load', slot: first };
     const slot = this.#outcomes.pop();
     if (slot === undefined) return undefined;
     const outcome = slot.outcome!;
@@ -825,6 +841,7 @@ export class ExecutionCore<A extends Manner> {
         this.#signalled?.push(slot);
         slot.signalIndex = this.known;
       }
+      slot.leftOut = entry.leftOut;
       this.#finish(slot, step, this.known);
     }
   }

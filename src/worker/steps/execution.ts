@@ -21,8 +21,8 @@ import { failureReport } from '../attempts/report.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Ask, ExecutingAttempt, RequestKind, Shared } from './ask.js';
 import { Asks, stopFor } from './asks.js';
-import { ExecutionCore, type Hand } from './execution-core.js';
-import type { Refusal, StoreAnswer } from './journal-link.js';
+import { ExecutionCore, type Hand, type Load } from './execution-core.js';
+import type { Refusal, StoreAnswer, ValuePlace } from './journal-link.js';
 import type { Slot } from './slot.js';
 import { StepAwaits } from './step-awaits.js';
 import { patchName } from './step-keys.js';
@@ -68,6 +68,7 @@ export class Execution {
   /** True while an asynchronous schema checks the signal that is being handed out. */
   #isHanding = false;
   #isReading = false;
+  #isLoading = false;
   #onQuiet: (() => void) | undefined;
 
   constructor(attempt: ExecutingAttempt) {
@@ -95,7 +96,7 @@ export class Execution {
       else this.#awaits.note(ask);
     });
     if (!start.isUndoing) return;
-    const undoing = (this.#undoing = new Undoing(this.#shared, this.#asks));
+    const undoing = (this.#undoing = new Undoing(this.#shared, this.#asks, (place, use) => this.#load(place, use)));
     core.observer = {
       applied(entry, index) {
         spans?.applied(entry, index);
@@ -220,7 +221,7 @@ export class Execution {
   /** The processor has returned. Returns an error if the attempt has not succeeded all the same. */
   returned(): unknown {
     if (this.#state === 'running' && !this.#core.isStopped) this.#asks.warnOfForgotten();
-    this.#shared.attempt.flow.signalsRead = this.#core.signalsRead(({ promise }) => StepPromise.wasRead(promise));
+    this.#shared.attempt.flow.signalsRead = this.#core.signalsRead(({ wasRead }) => wasRead);
     this.#shared.spans?.returned();
     this.#state = 'ended';
     this.#payments?.review(true);
@@ -261,7 +262,8 @@ export class Execution {
       const text = 'the processor has failed, so this wait has no outcome in this attempt';
       const error = neverUnhandled(new AttemptStopped('timed-out', text));
       for (const { slot, reject } of this.#shared.unsettled)
-        if (slot?.state === 'new' || slot?.state === 'open' || slot?.state === 'throttled') reject(error);
+        if (slot?.state === 'new' || slot?.state === 'open' || slot?.state === 'throttled' || slot?.leftOut)
+          reject(error);
     });
     const undoingTimer = this.tries.hasLateTries ? this.#awaitLateTries(thrown) : undefined;
     await new Promise<void>((resolve) => {
@@ -325,7 +327,7 @@ export class Execution {
     if (action === undefined) return;
     if (action.kind === 'idle') this.#idle();
     else if (action.kind === 'suspend') this.#suspend(action.isReady);
-    else if (action.kind === 'hand') this.#hand(action);
+    else if (action.kind === 'hand' || action.kind === 'load') this.#hand(action);
     else if (action.kind === 'begin') for (const slot of action.slots) this.#begin(slot);
     else {
       for (const { ask } of action.slots) this.tries.cancel(ask!);
@@ -357,8 +359,12 @@ export class Execution {
     this.suspension.suspend(isReady, this.tries.longestThrottle(), this.#payments?.awaited);
   }
 
-  #hand(action: Hand<Ask> | undefined): void {
+  #hand(action: Hand<Ask> | Load<Ask> | undefined): void {
     if (action === undefined) return;
+    if (action.kind === 'load') {
+      this.#load(action.slot.leftOut!, (value) => this.#core.loaded(action.slot, value));
+      return;
+    }
     this.#plan();
     this.#shared.attempt.flow.repeatedLines = undefined;
     this.tries.origin.handed(action.slot.dueMs);
@@ -443,6 +449,19 @@ export class Execution {
       if (entries.length > 0 && this.#state === 'running') this.suspension.stopLingering();
       if (refusal !== undefined) this.#unlink(new TaskdError(refusal.code, refusal.message));
       else if (core.isLoaded && this.#state === 'running') this.#asks.enterEarly();
+      this.#plan();
+    });
+  }
+
+  /** Does nothing while another load is in progress. A turn follows each load. */
+  #load(place: ValuePlace, use: (value: Uint8Array) => void): void {
+    if (this.#isLoading) return;
+    this.#isLoading = true;
+    void this.#shared.link.load!(place).then((loaded) => {
+      if (loaded.refusal === undefined) {
+        this.#isLoading = false;
+        use(loaded.value);
+      } else this.#unlink(new TaskdError(loaded.refusal.code, loaded.refusal.message));
       this.#plan();
     });
   }

@@ -23,7 +23,29 @@ export interface JournalEntry {
   readonly childRun?: string;
   /** Absent if this execution has just stored the entry. */
   readonly appendMs?: number;
+  /** Set if `step` lacks its value. `JournalLink.load` gives that. */
+  readonly leftOut?: ValuePlace;
 }
+
+/** `id` is that of the entry, or of the wait that it closes. After a lease's end, the index may be another entry's. */
+export interface ValuePlace {
+  readonly index: number;
+  readonly id: number;
+}
+
+export function placeOfValue({ id, step }: Pick<JournalEntry, 'id' | 'step'>, index: number): ValuePlace {
+  return { index, id: id || step.closes! };
+}
+
+/** Smaller values take less memory than the rest of their entries. */
+const smallBytesMax = 256;
+
+/** True if the entry's value may be left out. That of a status may not, because it tells which status the code means. */
+export function isLoadable({ value, valueArtifact, isStatus }: Step): boolean {
+  return !isStatus && (!!valueArtifact || (value?.length ?? 0) > smallBytesMax);
+}
+
+export type LoadedValue = { readonly value: Uint8Array; readonly refusal?: never } | { readonly refusal: Refusal };
 
 /** What a dispatch says about the journal. As `JournalHead`, but also for a run that has no journal yet. */
 export interface JournalStart extends CheckedPast {
@@ -122,8 +144,8 @@ export interface PaymentLink {
 }
 
 /**
- * An execution has at most one `store` and one `read` in progress. The promises never reject, and need not settle once
- * the attempt has ended.
+ * An execution has at most one `store`, one `read` and one `load` in progress. The promises never reject, and need not
+ * settle once the attempt has ended.
  */
 export interface JournalLink {
   /**
@@ -135,6 +157,8 @@ export interface JournalLink {
   store(steps: readonly Step[]): Promise<StoreAnswer>;
   /** Returns entries from the index `from` on. If there is none, waits for one; it may give up, and return none. */
   read(from: number): Promise<JournalPage>;
+  /** Gives the value of any entry that `isLoadable`. A link without this method leaves no value out. */
+  load?(place: ValuePlace): Promise<LoadedValue>;
   /**
    * The execution only waits. Resolves when it should suspend: after `limitMs`, or as soon as its slot is needed. After
    * another `linger`, a `store`, or a `read` that has returned entries, the promise need not settle.

@@ -30,14 +30,19 @@ import type {
   JournalEntry,
   JournalLink,
   JournalPage,
+  LoadedValue,
   PayingStep,
   Refusal,
   Step,
   StepHost,
   StoreAnswer,
+  ValuePlace,
 } from './journal-link.js';
+import { isLoadable } from './journal-link.js';
+import { JournalValues } from './journal-values.js';
 import { SuspendedRuns } from './suspended-runs.js';
 import { TypedValues } from './typed-values.js';
+import { ValueCache } from './value-cache.js';
 import { type Suspended, suspendedOf, Wakes } from './wakes.js';
 
 /** Size at which a request is full. Its message may have 1 MiB, and the last lease may double this size. */
@@ -49,6 +54,7 @@ const againMs = 200;
 const pollMs = 5_000;
 /** Maximum number of reads in progress, so that the connection has room for pings and steps. */
 const readsMax = 2_048;
+const unreadable = "the run's stored steps can't be read";
 const warningMs = 10_000;
 const notStored = "steps can't be stored; their runs wait, and the worker tries again";
 /** How long a draining worker repeats a call that an execution needs. It then hands the run back. */
@@ -82,7 +88,9 @@ export interface StepEvents {
 /** What is kept for the journal of one attempt. */
 interface Lease {
   readonly attempt: Attempt;
-  readonly values: TypedValues;
+  readonly types: TypedValues;
+  /** Undefined until there is a value that may be left out. */
+  values?: JournalValues;
   sequence: number;
   /** The number of entries that the execution was given. */
   known: number;
@@ -123,6 +131,7 @@ export class SessionSteps implements StepHost<Attempt> {
   readonly #events: StepEvents;
   readonly #wakes: Wakes;
   readonly #suspended: SuspendedRuns;
+  readonly #cache: ValueCache;
   #queue: Sending[] = [];
   #isPlanned = false;
   #unansweredBytes = 0;
@@ -149,6 +158,7 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#session = session;
     this.#payloads = payloads;
     this.#events = events;
+    this.#cache = ValueCache.of(runtime);
     this.#suspended = new SuspendedRuns(runtime.clock);
     this.#wakes = new Wakes(runtime.clock, {
       mayWake: ({ folder }) => folder === core.folder && !session().hasClosed(),
@@ -162,7 +172,7 @@ export class SessionSteps implements StepHost<Attempt> {
   linkOf(attempt: Attempt): JournalLink {
     const lease: Lease = {
       attempt,
-      values: new TypedValues(attempt),
+      types: new TypedValues(attempt),
       sequence: 1 + (attempt.adoption?.earlier?.storedSteps ?? 0),
       known: 0,
       length: attempt.flow.start.length,
@@ -177,6 +187,7 @@ export class SessionSteps implements StepHost<Attempt> {
       permit: () => (this.#isInformed(lease) ? undefined : this.#untilInformed(lease)),
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
+      load: (place) => this.#load(lease, place),
       awaitsInStep: (calls) => this.#events.awaitsInStep(attempt, calls),
       throttle: (budget, delayMs) => this.#events.throttle(attempt, budget, delayMs),
       linger: (limitMs, mayBeAtWork) => {
@@ -240,6 +251,10 @@ export class SessionSteps implements StepHost<Attempt> {
   /** Call this when an attempt has ended. */
   ended(attempt: Attempt): void {
     this.#stopLingering(attempt);
+    if (!this.#cache.isEmpty) {
+      this.#cache.drop(attempt);
+      if (attempt.report?.outcome !== taskd.Outcome.OUTCOME_SUSPENDED) this.#cache.drop(attempt.runId);
+    }
     if (this.#payments.size === 0) return;
     this.#payments.get(attempt)?.close();
     this.#payments.delete(attempt);
@@ -324,7 +339,7 @@ export class SessionSteps implements StepHost<Attempt> {
     const steps: Step[] = [];
     let bytes = 0;
     for (const each of given) {
-      let step = lease.values.marked(each);
+      let step = lease.types.marked(each);
       if (Math.max(step.value?.length ?? 0, step.child?.arguments?.length ?? 0) > runArgumentsBytesMax) {
         // Store the earlier steps first, so that a refusal is that of the first step.
         if (steps.length > 0) break;
@@ -343,14 +358,8 @@ export class SessionSteps implements StepHost<Attempt> {
 
   /** The HTTP API also works while the servers' upgrade is incomplete. An older scheduler would store a step without the fields that it doesn't know. */
   async #rulesRefusal(lease: Lease): Promise<Refusal | undefined> {
-    const ask = async (): Promise<number> => {
-      await this.#untilInformed(lease);
-      const { shard, run } = lease.attempt;
-      const request = { shard, run, from: lease.length, jobsTopicId: this.#session().location!.jobsTopicId };
-      return (await this.#connectionFor(lease)!.call(readSteps, request)).message.rules;
-    };
     try {
-      this.#rules = await this.#persist(lease, ask);
+      this.#rules = (await this.#readNow(lease, lease.length)).rules;
     } catch (error) {
       return refusalOf(error, "the steps can't be stored");
     }
@@ -361,8 +370,11 @@ export class SessionSteps implements StepHost<Attempt> {
 
   async #withArtifact(lease: Lease, step: Step): Promise<Step> {
     const { child, value, app } = step;
-    const store = (bytes: Uint8Array): Promise<string> =>
-      this.#persist(lease, () => this.#payloads.store(bytes, app || undefined));
+    const store = async (bytes: Uint8Array): Promise<string> => {
+      const digest = await this.#persist(lease, () => this.#payloads.store(bytes, app || undefined));
+      if (!child && step.repliesTo == null) this.#valuesOf(lease).stored(digest, bytes);
+      return digest;
+    };
     const { digest, trailer } = step.isBytes
       ? { digest: await store(value!), trailer: null }
       : await storePayload(child?.arguments ?? value!, store);
@@ -470,23 +482,58 @@ export class SessionSteps implements StepHost<Attempt> {
 
   async #read(lease: Lease, from: number): Promise<JournalPage> {
     try {
-      const { entries, length } = await this.#persist(lease, () => this.#readOnce(lease, from));
-      for (const { step } of entries) {
-        const digest = step.valueArtifact;
-        if (!digest) continue;
-        lease.attempt.flow.usedArtifact(digest, step.value);
-        const body = await this.#persist(lease, () => this.#payloads.load(digest, step.app || undefined));
-        step.value = attached(body, step.value);
-      }
-      for (const { step } of entries) lease.values.read(step);
+      const { entries: whole, length } = await this.#persist(lease, () => this.#readOnce(lease, from));
+      const entries = whole.map((entry, i) => {
+        const { step } = entry;
+        if (step.valueArtifact) lease.attempt.flow.usedArtifact(step.valueArtifact, step.value);
+        lease.types.read(step);
+        return isLoadable(step) ? this.#valuesOf(lease).given(entry, from + i) : entry;
+      });
       if (entries.length > 0) this.#stopLingering(lease.attempt);
       lease.lastEntryMs = entries.at(-1)?.appendMs ?? lease.lastEntryMs;
       lease.known = Math.max(lease.known, from + entries.length);
       if (from < lease.length && entries.length === 0) this.#stalled(lease);
       return { entries, length, rules: this.#rules };
     } catch (error) {
-      return { entries: [], length: 0, refusal: refusalOf(error, "the run's stored steps can't be read") };
+      return { entries: [], length: 0, refusal: refusalOf(error, unreadable) };
     }
+  }
+
+  async #load(lease: Lease, place: ValuePlace): Promise<LoadedValue> {
+    try {
+      return { value: await this.#valuesOf(lease).load(place) };
+    } catch (error) {
+      return { refusal: refusalOf(error, unreadable) };
+    }
+  }
+
+  #valuesOf(lease: Lease): JournalValues {
+    const { attempt } = lease;
+    return (lease.values ??= new JournalValues(
+      {
+        entries: async (from, isOneEnough) => {
+          const { entries } = await this.#readNow(lease, from, Number(isOneEnough));
+          return (entries as taskd.StepEntry[]).map(plainEntry);
+        },
+        artifact: (digest, app) => this.#persist(lease, () => this.#payloads.load(digest, app)),
+        loaded: (step) => lease.types.read(step),
+        isRunning: () => isRunning(attempt),
+      },
+      this.#cache,
+      attempt,
+      // The server's memory is for its own data.
+      attempt.standsIn ? undefined : attempt.runId,
+    ));
+  }
+
+  /** Doesn't wait for an entry. */
+  #readNow(lease: Lease, from: number, entriesMax = 0): Promise<taskd.ReadStepsResponse> {
+    return this.#persist(lease, async () => {
+      await this.#untilInformed(lease);
+      const { shard, run } = lease.attempt;
+      const request = { shard, run, from, entriesMax, jobsTopicId: this.#session().location!.jobsTopicId };
+      return (await this.#connectionFor(lease)!.call(readSteps, request)).message;
+    });
   }
 
   async #readOnce(lease: Lease, from: number): Promise<JournalPage> {

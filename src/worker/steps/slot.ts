@@ -1,5 +1,5 @@
 import type { Due } from '../../runtime/due-heap.js';
-import type { JournalEntry, Step } from './journal-link.js';
+import type { JournalEntry, Step, ValuePlace } from './journal-link.js';
 
 export type SlotKind = 'step' | 'sleep' | 'waitFor' | 'call';
 
@@ -44,6 +44,8 @@ export class Slot<A> implements Due {
   appendMs: number | undefined;
   /** Set from DONE until it is handed out. */
   outcome: Step | undefined;
+  /** Set while `outcome` lacks its value. */
+  leftOut: ValuePlace | undefined;
   /** The index of the entry with its signal, which may be later than its place. */
   signalIndex: number | undefined;
   isUnstored = false;

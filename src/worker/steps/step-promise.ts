@@ -31,6 +31,11 @@ export interface PromiseOwner {
   cancel?(): Promise<unknown>;
 }
 
+/** Follows `StepPromise.wasRead`, without keeping the promise's value in memory. */
+export interface Reading {
+  wasRead: boolean;
+}
+
 const nobody: PromiseOwner = { awaitedChanged: ignore };
 /** True while `finally` calls `then`. */
 let isInFinally = false;
@@ -42,6 +47,7 @@ export class StepPromise extends Promise<unknown> {
   #origin: StepPromise | undefined;
   /** True once its outcome has reached a combinator that was not decided yet. */
   #hasWon = false;
+  #reading: Reading | undefined;
   /** The remaining fields count for the promises that are derived from it too. The number of `await`s. */
   #awaits = 0;
   /** True once a function of the code's was given to `then`, `catch` or `finally`. */
@@ -83,7 +89,15 @@ export class StepPromise extends Promise<unknown> {
 
   /** False for a settled promise that no code has awaited, or that has lost all its races. */
   static wasRead(promise: StepPromise): boolean {
-    return promise.#subscriptions > 0 || promise.#hasWon;
+    return promise.#wasRead;
+  }
+
+  get #wasRead(): boolean {
+    return this.#subscriptions > 0 || this.#hasWon;
+  }
+
+  static readingOf(promise: StepPromise): Reading {
+    return (promise.#reading ??= { wasRead: StepPromise.wasRead(promise) });
   }
 
   /** True if only combinators have subscribed to the promise. */
@@ -144,6 +158,7 @@ export class StepPromise extends Promise<unknown> {
     const arrives = (): void => {
       if (isDecided) return;
       origin.#hasWon = true;
+      if (origin.#reading !== undefined) origin.#reading.wasRead = true;
       origin.#isTaken ||= isCombined;
     };
     const derived = settles
@@ -165,6 +180,7 @@ export class StepPromise extends Promise<unknown> {
 
   #count(change: 1 | -1): void {
     this.#subscriptions += change;
+    if (this.#reading !== undefined) this.#reading.wasRead = this.#wasRead;
     if (this.#subscriptions === (change === 1 ? 1 : 0)) this.#owner.awaitedChanged(change === 1);
     if (change === 1 && isInPart()) (this.#origin ?? this).#owner.awaitedChanged(true);
   }

@@ -27,11 +27,15 @@ export class TypedValues {
     this.#isProxy = attempt.standsIn;
   }
 
-  /** Call this for each entry that was read, with its whole value. */
+  /** Call this for each entry that was read. If its value is in an artifact, call it again with the whole value. */
   read({ kind, closes, value, valueArtifact, isBytes, errorCopy }: Step): void {
     if (closes != null && errorCopy) this.#noteError(errorCopy);
-    if (this.#hasAny || closes == null || !value || isBytes) return;
-    this.#hasAny = this.#differs(value, Boolean(valueArtifact), kind === taskd.StepKind.STEP_KIND_RESULT);
+    if (this.#hasAny || closes == null || !(value || valueArtifact) || isBytes) return;
+    this.#hasAny = this.#differs(
+      value ?? new Uint8Array(0),
+      Boolean(valueArtifact),
+      kind === taskd.StepKind.STEP_KIND_RESULT,
+    );
   }
 
   /** Returns the step to store. */

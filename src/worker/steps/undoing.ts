@@ -17,7 +17,7 @@ import { JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
 import { type Asks, valueOfOutcome } from './asks.js';
-import type { JournalEntry, JournalStart, Step } from './journal-link.js';
+import type { JournalEntry, JournalStart, Step, ValuePlace } from './journal-link.js';
 import type { StepInfo } from './step-context.js';
 import type { StepFailed } from './step-errors.js';
 
@@ -35,6 +35,8 @@ export class Undone extends JudgedFailure {
   }
 }
 
+type LoadValue = (place: ValuePlace, use: (value: Uint8Array) => void) => void;
+
 export class Undoing {
   /** Set this when the processor has returned or thrown. */
   hasProcessorEnded = false;
@@ -43,18 +45,20 @@ export class Undoing {
   readonly #shared: Shared;
   readonly #asks: Asks;
   readonly #marks = new Marks();
-  /** The results of steps by their names, and of children by the ids of their calls. */
-  readonly #results = new Map<string | number, Step>();
+  readonly #load: LoadValue;
+  /** The results of marked steps by their names, and of children by the ids of their marked calls. */
+  readonly #results = new Map<string | number, JournalEntry>();
   /** The marks of the steps to undo that the code has not asked for, by name. Undefined until the journal was read. */
   #unreached: Set<string> | undefined;
   /** For each step and call with an undo that the code has asked for: begins that undo. */
-  readonly #undos = new Map<string, (mark: number) => Ask>();
+  readonly #undos = new Map<string, (mark: number, result: Step) => Ask>();
   /** The ids of the marks whose undo has no outcome, the latest result last. Undefined until the first undo is due. */
   #left: { readonly id: number; readonly name: string }[] | undefined;
   #isInUndo = false;
   #timer: Timer | undefined;
 
-  constructor(shared: Shared, asks: Asks) {
+  constructor(shared: Shared, asks: Asks, load: LoadValue) {
+    this.#load = load;
     this.#shared = shared;
     this.#asks = asks;
     shared.core.cancelMode = 'seeking';
@@ -63,11 +67,13 @@ export class Undoing {
   }
 
   /** Call this for each entry of the journal, in order. */
-  applied({ id, step }: JournalEntry): void {
+  applied(entry: JournalEntry): void {
+    const { id, step } = entry;
     const isResult = step.kind === taskd.StepKind.STEP_KIND_RESULT;
     if (id !== 0) this.#marks.stored(step, id);
     else if (isResult) this.#marks.childEnded(step.closes!, { outcome: 'succeeded' });
-    if (isResult) this.#results.set(id === 0 ? step.closes! : step.name!, step);
+    const key = id === 0 ? step.closes! : step.name!;
+    if (isResult && this.#marks.has(key)) this.#results.set(key, entry);
     if (!step.isCancel) this.#progressed();
   }
 
@@ -98,8 +104,7 @@ export class Undoing {
     this.#unreachedNames.delete(name);
     if (slot!.firstId !== 0) this.#progressed();
     if (undo === undefined) return;
-    const begin = (mark: number): Ask => {
-      const result = this.#results.get(ask.kind === 'call' ? mark : name)!;
+    const begin = (mark: number, result: Step): Ask => {
       const fn = (info: StepInfo): unknown => undo.fn(valueOfOutcome(slot!, result, this.#shared.attempt.format), info);
       return this.#asks.addUndo(name, mark, { ...undo, fn, isCancellable: false, uses: undefined });
     };
@@ -137,8 +142,16 @@ export class Undoing {
       attempt.flow.endWith(new Undone(attempt.flow.start));
       return;
     }
-    const { id, name } = left.splice(index, 1)[0]!;
-    const { promise, slot } = this.#undos.get(name)!(id);
+    const { id, name } = left[index]!;
+    const key = this.#results.has(id) ? id : name;
+    const result = this.#results.get(key)!;
+    if (result.leftOut !== undefined) {
+      this.#load(result.leftOut, (value) => this.#results.set(key, { id: result.id, step: { ...result.step, value } }));
+      return;
+    }
+    left.splice(index, 1);
+    this.#results.delete(key);
+    const { promise, slot } = this.#undos.get(name)!(id, result.step);
     const ended = (): void => {
       this.#isInUndo = false;
       plan();

@@ -37,6 +37,7 @@ t.test('requests have their documented defaults', async (t) => {
       announcesSteps: false,
       undoesSteps: false,
       checksSteps: false,
+      loadsValues: false,
       prefetch: 0,
       resumable: false,
     },

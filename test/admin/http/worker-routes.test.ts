@@ -16,6 +16,7 @@ const profile = {
   announcesSteps: false,
   undoesSteps: false,
   checksSteps: false,
+  loadsValues: false,
   prefetch: 0,
   resumable: false,
   declarations: [],

@@ -17,6 +17,7 @@ async function tryOut(seed: number): Promise<string[]> {
   /** The calls that wait for their turn. One of them goes on at a time. */
   let delayed: (() => void)[] = [];
   journal.latency = () => new Promise((resolve) => delayed.push(resolve));
+  if (seed % 2 === 1) journal.leavesOut = () => chance(0.5);
   const isStored = (name: string): boolean =>
     journal.entries.some(({ step }) => step.name === name && step.kind !== StepKind.STEP_KIND_RETRY);
 

@@ -56,6 +56,9 @@ export class FakeJournal {
   refuses: (step: Step) => Refusal | undefined = () => undefined;
   /** Resolves when a call of the link may go on. */
   latency: () => Promise<void> = () => Promise.resolve();
+  /** Whether a read leaves an entry's value out. */
+  leavesOut: () => boolean = () => false;
+  loadRefusal: Refusal | undefined;
   #readers: (() => void)[] = [];
 
   /** The entries as text, such as `RESULT charge`. */
@@ -146,9 +149,17 @@ export class FakeJournal {
       },
       read: async (from) => {
         if (from >= this.entries.length) await new Promise<void>((resolve) => this.#readers.push(resolve));
-        const page = { entries: this.entries.slice(from, from + 500), length: this.entries.length };
+        const given = (entry: JournalEntry, i: number): JournalEntry =>
+          entry.step.value && this.leavesOut()
+            ? { ...entry, step: { ...entry.step, value: null }, leftOut: { index: from + i, id: entry.id } }
+            : entry;
+        const page = { entries: this.entries.slice(from, from + 500).map(given), length: this.entries.length };
         await travel();
         return page;
+      },
+      load: async ({ index }) => {
+        await travel();
+        return this.loadRefusal ? { refusal: this.loadRefusal } : { value: this.entries[index]!.step.value! };
       },
       linger: (limitMs) => new Promise((end) => (this.lingers && limitMs > 0 ? this.clock.timer(limitMs, end) : end())),
       awaitsInStep: (ids) => new Promise((deadlock) => (this.inSteps = { ids, deadlock })),

@@ -382,7 +382,8 @@ class Context(_BaseContext):
             if inspect.isawaitable(pending := undo(value, key)):
                 self._on_loop(_outcome_of(lambda: pending))
 
-        for ask, undo, value in self._on_loop(self._journal.undos()):
+        for ask, undo, entry in self._on_loop(self._journal.undos()):
+            value = self._on_loop(self._journal.value_of(entry))
             with contextlib.suppress(StepFailed):  # The server makes the run a dead letter.
                 self._execute(_Step(ask, partial(work, undo, value), undo.retry, undo.timeout))
 
@@ -601,11 +602,12 @@ class AsyncContext(_BaseContext):
             await journal.store(step.ask, tried, fields)
         return None
 
-    async def _undo_all(self, undos: list[tuple[Ask, Undo, Payload]]) -> None:
+    async def _undo_all(self, undos: list[tuple[Ask, Undo, str]]) -> None:
         async def work(undo: Undo, value: Payload, key: str) -> None:
             await _outcome_of(undo, value, key)
 
-        for ask, undo, value in undos:
+        for ask, undo, entry in undos:
+            value = await self._journal.value_of(entry)
             with contextlib.suppress(StepFailed):  # The server makes the run a dead letter.
                 await self._execute(_Step(ask, partial(work, undo, value), undo.retry, undo.timeout))
 

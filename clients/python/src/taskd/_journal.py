@@ -30,6 +30,7 @@ from ._errors import (
     OutcomeUnknown,
     StepCancelled,
     StepFailed,
+    TaskdError,
     Unavailable,
     WaitTimeout,
     cause_of,
@@ -50,6 +51,7 @@ from ._payments import Payment, Payments
 from ._restart import RETURN_RESTART
 from ._retry import Retry, next_delay_ms
 from ._signal_waits import SignalWaits
+from ._step_values import StepValues
 from ._stopping import on_cancel
 from ._suspension import Suspension, calling_thread, is_unwinding
 from ._throttle import Throttle
@@ -58,6 +60,7 @@ from ._tracing import spans_of
 from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name, is_run_cancel, list_entry
 from ._undo import LoopVariables, Undo
 from ._undoing import Undoing
+from ._value_cache import value_cache
 from ._wait_groups import WaitGroups
 
 _THREAD_REPEAT_MS = 20
@@ -222,6 +225,10 @@ class Journal:
     @cached_property
     def _wait_groups(self) -> WaitGroups:
         return WaitGroups(self.branches, self.turns, self._post_in_order)
+
+    @cached_property
+    def _values(self) -> StepValues:
+        return StepValues(self.run_id, self.turns, self._post_values)
 
     @cached_property
     def _notes(self) -> Notes:
@@ -626,6 +633,7 @@ class Journal:
         finally:
             self._lease.count_steps(-1)
             self._tries.remove(tried)
+            tried.task = None  # It may end with the step's result.
             branches_here.reset(branches_token)
             _current_try.reset(try_token)
             _in_step_of.reset(token)
@@ -662,15 +670,18 @@ class Journal:
         if error and self.undoing.unreached and not isinstance(cause_of(error), Cancelled):
             logger.info("run %s: the processor has failed before it has reached all undos", self.run_id, exc_info=error)
 
-    async def undos(self) -> list[tuple[Ask, Undo, Payload]]:
-        """Waits until the code has handed over the undos. Returns them in their order, each with its step's value."""
+    async def undos(self) -> list[tuple[Ask, Undo, str]]:
+        """Waits until the code has handed over the undos. Returns them in their order, each with its step's entry."""
         assert self.undoing
         await self._finish()
         self.turns.forget_branches()
         return [
-            (Ask("step", name, False, False, {}, is_undo=True), undo, Payload.of(self.turns.stored[step], "value"))
-            for step, name, undo in self.undoing.begin()
+            (Ask("step", name, False, False, {}, is_undo=True), undo, step) for step, name, undo in self.undoing.begin()
         ]
+
+    async def value_of(self, entry: str) -> Payload:
+        stored = self.turns.stored[entry]
+        return Payload.of(await self._values.whole(stored) if "isLeftOut" in stored else stored, "value")
 
     async def _finish(self) -> None:
         await self.turns.finish()
@@ -691,6 +702,8 @@ class Journal:
                 await self._late.close(has_failed_for_good=self.has_failed_for_good)
                 await self.turns.idle()
             await self.suspension.close()
+            if not self.suspension.has_begun:
+                value_cache.drop(self.run_id)
         await self.output.close()
 
     def _is_in_step(self) -> bool:
@@ -827,7 +840,7 @@ class Journal:
         try:
             await self._claim(ask)
             await note.stored()
-            self._handed(ask, await self._outcome(ask))
+            self._handed(ask, await self._outcome(ask, needs_value=False))
         finally:
             self.turns.leave(ask)
 
@@ -853,10 +866,21 @@ class Journal:
             await self.output.store_all()
         self._is_replaying = False
 
-    async def _outcome(self, ask: Ask) -> Json:
+    async def _outcome(self, ask: Ask, *, needs_value: bool = True) -> Json:
         if self._caught and not can_go_on(self.turns.stored[ask.entry]):
             await self._commit()
-        return await self.turns.outcome(ask)
+        stored = await self.turns.outcome(ask)
+        self.turns.drop_value(ask.entry)
+        return await self._values.whole(stored) if needs_value and "isLeftOut" in stored else stored
+
+    async def _post_values(self, names: list[str]) -> list[Json]:
+        try:
+            steps: list[Json] = (await self._lease.post("values", {"names": names}))["steps"]
+        except TaskdError as error:  # The code would take it for the step's own error.
+            if not self._lease.stopping.is_set():
+                self._lease.give_up(error)
+            raise Interrupted(str(error)) from None
+        return steps
 
     def _got(self, entry: str, stored: Json) -> None:
         self._trail[entry, False] = self._trail[entry, True] = None

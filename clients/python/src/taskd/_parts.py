@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import weakref
+from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -41,6 +42,8 @@ class Parts:
         self._stopped: weakref.WeakSet[Task] = weakref.WeakSet()
         self._callers: dict[Task, None] = {}
         """Those that have made a call, in that order."""
+        self._unchecked: deque[Task] = deque()
+        """The same, in the order in which `_forget_callers` looks at them."""
         self.left_calls: list[Ask] = []
         """Their tasks were cancelled with asyncio's own means, which leaves their children alone."""
         self._call_ended: asyncio.Future[None] | None = None
@@ -53,8 +56,10 @@ class Parts:
         task = cast(Task, asyncio.current_task())
         part = self._open[task] = OpenPart(ask, fields, is_cancelled=task in self._wanted)
         self._wanted.discard(task)
-        if ask.kind == "call":
+        if ask.kind == "call" and task not in self._callers:
+            self._forget_callers()
             self._callers[task] = None
+            self._unchecked.append(task)
         try:
             if part.is_cancelled and self._may_stop(ask):
                 work.close()
@@ -68,6 +73,14 @@ class Parts:
             del self._open[task]
             if ask.kind == "call" and self._call_ended and not self._call_ended.done():
                 self._call_ended.set_result(None)
+
+    def _forget_callers(self) -> None:
+        """A task that has ended holds its result. Two checks for each new one keep up with them."""
+        for _ in range(min(2, len(self._unchecked))):
+            if asyncio.Task.done(task := self._unchecked.popleft()) and not _has_unread_error(task):
+                self._callers.pop(task, None)
+            else:
+                self._unchecked.append(task)
 
     async def _unless_cancelled(self, task: Task, part: OpenPart, work: Coroutine[Any, Any, Json]) -> Json:
         try:
@@ -113,10 +126,14 @@ class Parts:
             await self._branches.settled()
             for task in [each for each in self._callers if each.done()]:
                 del self._callers[task]
-                # This is how asyncio itself knows that an exception was never retrieved.
-                if getattr(task, "_log_traceback", False) and not isinstance(error := task.exception(), StepCancelled):
+                if _has_unread_error(task) and not isinstance(error := task.exception(), StepCancelled):
                     raise cast(BaseException, error)
             if not any(each.ask.kind == "call" and not each.is_cancelled for each in self._open.values()):
                 return
             self._call_ended = asyncio.get_running_loop().create_future()
             await self._turns.park_until(Ask("end", "", True, False, {}), self._call_ended)
+
+
+def _has_unread_error(task: Task) -> bool:
+    """This is how asyncio itself knows that an exception was never retrieved."""
+    return getattr(task, "_log_traceback", False)

@@ -36,6 +36,8 @@ from ._undo import Undo
 from ._undoing import Undoing
 
 NAME_LENGTH_MAX = 256
+VALUE_FIELDS = frozenset(("value", "valueTypes", "valueBase64", "form"))
+"""The fields that a stored step lacks if it "isLeftOut"."""
 _WATCH_DELAY_SECONDS = 0.05
 """Saves a request beside short steps. The order of outcomes doesn't depend on it."""
 
@@ -145,6 +147,13 @@ class Turns:
                 self._queue(ask, stored)
             elif self._takes_turns(ask):
                 self._unanswered.add(ask)
+        elif ask is None:
+            self.drop_value(entry)
+
+    def drop_value(self, entry: str) -> None:
+        """Frees a step's value, if the server can give it again."""
+        if "isLoadable" in (stored := self.stored[entry]):
+            self.stored[entry] = {key: stored[key] for key in stored.keys() - VALUE_FIELDS} | {"isLeftOut": True}
 
     def learn_index(self, index: int) -> None:
         self._after_gap.add(index)

@@ -107,7 +107,7 @@ class Worker:
         self._app, self._url, self._slots = app, url, slots
         self._drain_timeout = None if drain_timeout is None else seconds(drain_timeout)
         self._profile: Json = {"name": name or socket.gethostname(), "tags": tags, "steps": True}
-        self._profile |= {"announcesSteps": True, "undoesSteps": True, "checksSteps": True}
+        self._profile |= {"announcesSteps": True, "undoesSteps": True, "checksSteps": True, "loadsValues": True}
         self._step_retry = checked_retry(step_retry)
         self._catch_up = catch_up is not None and checked_catch_up(catch_up)
         if lost_after is not None:

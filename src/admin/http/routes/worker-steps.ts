@@ -109,6 +109,9 @@ export interface StoredStepJson {
   readonly state: ListedStep['step']['state'];
   readonly value: unknown;
   readonly valueTypes?: unknown;
+  readonly isLoadable?: boolean | undefined;
+  readonly isLeftOut?: boolean | undefined;
+  readonly valueKey?: string | undefined;
   readonly error: string | null;
   readonly errorFields?: ErrorFields | undefined;
   readonly tries?: number | undefined;
@@ -144,6 +147,17 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   ...answered({
     value: payload.describe('The result of the step or the child, or the value of the signal. Otherwise null'),
   }),
+  isLoadable: z
+    .boolean()
+    .optional()
+    .describe('For workers with "loadsValues": "values" gives the value, so drop it once the code has got it'),
+  isLeftOut: z.boolean().optional().describe('With "isLoadable": this answer lacks the value and its fields'),
+  valueKey: z
+    .string()
+    .optional()
+    .describe(
+      'With "isLeftOut", for a large value: the same key in the same run means the same value, so you may cache it',
+    ),
   error: z.string().nullable(),
   errorFields,
   tries: z.int().optional().describe('For a step that was stored with "retryAfterMs": the number of its stored tries'),
@@ -212,14 +226,22 @@ export function storedStepJson({
   checks,
   mustFit,
   isOwnCancel,
+  loadable,
 }: ToldStep): StoredStepJson {
   const { name, kind, state, error = null, child, about } = step;
-  const fields = outcome === undefined ? { value: null } : payloadFields('value', outcome.value, valueForm(outcome));
+  const fields =
+    outcome === undefined || loadable?.isLeftOut
+      ? { value: null }
+      : payloadFields('value', outcome.value, valueForm(outcome));
   return {
     name,
     kind,
     state,
     ...fields,
+    ...(loadable && { isLoadable: true }),
+    ...(loadable?.isLeftOut && { isLeftOut: true }),
+    ...(loadable?.isLeftOut &&
+      outcome!.valueArtifact && { valueKey: `${loadable.place.id} ${outcome!.valueArtifact}` }),
     error,
     ...definedFields({ child: child?.runId, repliesTo, undoes, errorFields: failure && errorFieldsOf(failure) }),
     ...definedFields({ about, mustFit, isOwnCancel }),
@@ -828,6 +850,28 @@ export const workerStepRoutes: readonly Route[] = [
       const idle = lingers ? { mayBeAtWork } : undefined;
       const { steps, ...rest } = await withExecution(call, (execution) => execution.changes(knownEntries, idle));
       return { steps: steps.map(storedStepJson), ...rest };
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/workers/{worker}/values',
+    id: 'loadStepValues',
+    summary: 'Get stored steps with their values. For workers with "loadsValues".',
+    body: namedObject('StepValuesRequest', {
+      leaseToken,
+      names: z
+        .array(name)
+        .min(1)
+        .max(groupMax)
+        .describe('The step that the code needs now, and those that it may need next'),
+    }),
+    status: 200,
+    answer: namedObject('StepValues', {
+      steps: z.array(storedStep).describe('The first of those steps. The list ends once it has 1 MiB of values'),
+    }),
+    handle: async (call) => {
+      const steps = await withExecution(call, (execution) => execution.load(call.body.names));
+      return { steps: steps.map(storedStepJson) };
     },
   }),
   route({

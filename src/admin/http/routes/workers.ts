@@ -193,6 +193,12 @@ const profileShape = {
     .boolean()
     .default(false)
     .describe('Only with "announcesSteps". The worker asks at /workers/{worker}/checks whether its code fits a run'),
+  loadsValues: z
+    .boolean()
+    .default(false)
+    .describe(
+      'Only with "steps". Lists of steps may leave values out, and the worker gets these at /workers/{worker}/values',
+    ),
   prefetch: z
     .int()
     .min(0)

@@ -61,8 +61,12 @@ export class StepReader {
     });
   }
 
-  #view(driver: ShardDriver, { run, from }: taskd.ReadStepsRequest, call: ReadCall): JournalView {
-    const view = driver.core.views.journal(run, from, pageSize(driver, pageEntriesMax));
+  #view(driver: ShardDriver, { run, from, entriesMax }: taskd.ReadStepsRequest, call: ReadCall): JournalView {
+    const view = driver.core.views.journal(
+      run,
+      from,
+      Math.min(entriesMax || pageEntriesMax, pageSize(driver, pageEntriesMax)),
+    );
     if (view === undefined) throw noRun(driver, run);
     this.#queries.checkMayView(view.appId, call.peer);
     return view;

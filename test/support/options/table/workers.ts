@@ -96,6 +96,7 @@ export const workerOperations: readonly Operation[] = [
       weight: { value: 9 },
       steps: { value: true, at: 'takesSteps' },
       announcesSteps: { value: true, refusal: /only for workers with steps/ },
+      loadsValues: { value: true, refusal: /only for workers with steps/ },
       undoesSteps: { value: true, refusal: /only for workers that announce their steps/ },
       checksSteps: { value: true, refusal: /only for workers that announce their steps/ },
       prefetch: { value: 11, at: 'capacity', as: 12 },
