@@ -169,8 +169,8 @@ export class ExecutionCore<A extends Manner> {
   readonly #byWait = new Map<number, Slot<A>>();
   /** The waits that signals have closed. Undefined until the journal or the processor has a wait for a signal. */
   #signalled: Slot<A>[] | undefined;
-  /** Entries that follow a gap, by index. */
-  readonly #early = new Map<number, JournalEntry>();
+  /** Entries that follow a gap, by index. Undefined until there is one. */
+  #early: Map<number, JournalEntry> | undefined;
   /** The slots that were asked for and have no outcome. */
   readonly #pending = new Set<Slot<A>>();
   /** Those of `#pending` that the processor awaits. */
@@ -497,7 +497,7 @@ export class ExecutionCore<A extends Manner> {
 
   /** True if an entry with this name follows a gap. */
   isStoredEarly(name: string): boolean {
-    return [...this.#early.values()].some(({ step }) => step.name === name);
+    return [...(this.#early?.values() ?? [])].some(({ step }) => step.name === name);
   }
 
   /** Takes the waits out of the outbox, as if a pause had come before they began. */
@@ -738,6 +738,7 @@ export class ExecutionCore<A extends Manner> {
 
   /** Queues `#caught`. Returns false if it is empty. */
   #commit(): boolean {
+    if (this.#caught.length === 0) return this.#committing.size > 0;
     for (const failure of this.#caught.splice(0)) {
       // This failure may have ended the processor, and then the next attempt must try its step again.
       if (this.cancelMode === 'closing' && failure.kind === StepKind.STEP_KIND_FAILURE) this.#caught.push(failure);
@@ -775,12 +776,14 @@ export class ExecutionCore<A extends Manner> {
   }
 
   #add(index: number, entry: JournalEntry): void {
-    if (index < this.known || this.#early.has(index)) return;
-    this.#early.set(index, entry);
-    if (entry.id !== 0) this.#earlyOwn++;
-    for (let next = this.#early.get(this.known); next !== undefined; next = this.#early.get(this.known)) {
-      this.#early.delete(this.known);
-      if (next.id !== 0) this.#earlyOwn--;
+    if (index < this.known || this.#early?.has(index)) return;
+    if (index > this.known) {
+      (this.#early ??= new Map()).set(index, entry);
+      if (entry.id !== 0) this.#earlyOwn++;
+      return;
+    }
+    for (let next: JournalEntry | undefined = entry; next !== undefined; next = this.#early?.get(this.known)) {
+      if (this.#early?.delete(this.known) && next.id !== 0) this.#earlyOwn--;
       this.#apply(next);
       this.observer?.applied(next, this.known);
       if (++this.known === this.#start.length) this.pastCheck?.loaded();
