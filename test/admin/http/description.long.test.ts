@@ -198,7 +198,8 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   await call('openCall', { worker }, { leaseToken, name: 'c', run: { processor: 'absent' } });
   await call('openSleep', { worker }, { leaseToken, name: 'd', until: '2020-01-01T00:00:00Z' });
   await call('openSleep', { worker }, { leaseToken, name: 'e', delayMs: 20 });
-  await call('awaitStepChanges', { worker }, { leaseToken, knownEntries: 0 });
+  const changes = await call('awaitStepChanges', { worker }, { leaseToken, knownEntries: 0 });
+  await call('loadStepValues', { worker }, { leaseToken, names: [changes.body.steps[0].name] });
   await call('sendRequests', { worker }, { requests: [{ id: 1, operation: 'logs', leaseToken, text: 'line' }] });
   await call('setAwaitedRuns', { worker }, { leaseToken, runs: ['0:1'] });
   await call('suspendRun', { worker }, { leaseToken });

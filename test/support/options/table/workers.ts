@@ -370,6 +370,12 @@ export const workerOperations: readonly Operation[] = [
     given: { ...lease, trail: [] },
     rows: { leaseToken, trail: inStories, catchUp: inStories },
   },
+  {
+    id: 'loadStepValues',
+    ...step,
+    given: { ...lease, names: ['a'] },
+    rows: { leaseToken, names: { testedIn: 'admin/http/worker-values' } },
+  },
   { id: 'listOpenRuns', ...onlyHttp, rows: { after: inPaging, limit: inPaging } },
   { id: 'checkCopy', ...onlyHttp, rows: { ...copyRows, catchUp: inCopies } },
   { id: 'checkPatchOfCopy', ...onlyHttp, rows: { ...copyRows, name: inCopies } },
