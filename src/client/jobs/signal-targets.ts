@@ -57,7 +57,7 @@ export async function explained(
 ): Promise<unknown> {
   const isById = typeof target === 'string';
   if (!isById && start === undefined && isTaskdError(refusal, NOT_FOUND)) return noHolder(target, refusal);
-  if (!isTaskdError(refusal, isById ? NOT_FOUND : CONFLICT)) return refusal;
+  if (!isTaskdError(refusal, isById ? NOT_FOUND : CONFLICT) || refusal.hint === 'otherTask') return refusal;
   const id = isById ? target : await holderOf(sources, target, deadline).catch(() => undefined);
   const found = id && (await headOf(sources, id, deadline).catch((error: unknown) => error));
   if (!isTaskdError(found, NOT_FOUND, CONFLICT)) return refusal;

@@ -124,7 +124,9 @@ t.test('a duplicate tells how its expired run has ended', (t) =>
     t.match(await runs.submitMany('short', [failing, plain]), [{ value: expected[0] }, { value: expected[1] }]);
     await t.rejects(runs.get(duplicates[0]!.id), notFound);
     t.equal(await runs.withKey('short', 'failing'), undefined);
-    const signal = runs.signal({ app: 'short', idempotencyKey: 'failing' }, 'go', 1, { submit: { processor: 'hop' } });
-    await t.rejects(signal, { ...notFound, message: /has ended as DEAD/ });
+    const signal = (processor: string) =>
+      runs.signal({ app: 'short', idempotencyKey: 'failing' }, 'go', 1, { submit: { processor } });
+    await t.rejects(signal(failing.processor), { ...notFound, message: /has ended as DEAD/ });
+    await t.rejects(signal('hop'), { code: ErrorCode.CONFLICT, message: /a run of "ancestorborn" has/ });
   }),
 );

@@ -114,7 +114,7 @@ export class SignalMachine {
     if (start !== undefined && holder !== undefined && rules >= replayRulesDefaults) {
       const keys = this.#state.queues.app(signal.appId!).idempotencyKeys!;
       const conflict = keyConflict(keys, signal.runKey, signal.start!.processor ?? '');
-      if (conflict !== undefined) return conflict;
+      if (conflict !== undefined) return { ...conflict, hint: 'otherTask' };
     }
     let row = holder === undefined ? 0 : journals.rowFor(holder);
     const hash = this.#hashOf(signal, isByKey, row);
