@@ -1,6 +1,6 @@
 /**
  * `npm run e2e -- memory`: fills servers that each have a cgroup of 256 MiB. Arguments select cases: `one`,
- * `three`, `parts`, or a record type such as `RUN_STEP`.
+ * `three`, `parts`, a record type such as `RUN_STEP`, or a neighbour such as `signal-keys`.
  *
  * The script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is
  * alone: `systemd-run --scope -p Delegate=yes node build/scripts/e2e/e2e-memory.js`.
@@ -14,13 +14,14 @@
  *
  * Each record type that grows the state has a case too: see memory-loads.ts. Its load is sent until it is refused. The
  * server must live, start again after `kill -9`, and accept runs once the load's apps are removed.
+ *
+ * In the cases of `neighbours`, other apps use the server heavily, and must leave room for a small one.
  */
 
 import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
@@ -28,7 +29,7 @@ import { locateCgroups } from '../../src/runtime/cgroups.js';
 import { task, Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import { freePort, Program, root } from '../support/programs.js';
 import { until } from '../support/until.js';
-import { type Load, loads } from './memory-loads.js';
+import { isRefused, type Load, loads, neighbours, type Scene } from './memory-loads.js';
 
 const limitBytes = 256 * 2 ** 20;
 const runsMax = 2_000_000;
@@ -166,11 +167,6 @@ async function fill(server: LimitedServer, { send, processors, settings, isSmall
     apps.add(`load${suffix}`);
     return `load${suffix}`;
   };
-  const isRefused = (sending: Promise<unknown>): Promise<boolean> =>
-    sending.then(
-      () => false,
-      (error: unknown) => isTaskdError(error, ErrorCode.STORAGE_FULL) || Promise.reject(error),
-    );
   const probe = (): Promise<unknown> => client.runs.submit('probe', { processor: 'p' });
   const shared = (): Pick<WorkerOptions, 'servers' | 'logger' | 'slots'> & { app: string } => ({
     ...options,
@@ -205,6 +201,33 @@ async function fill(server: LimitedServer, { send, processors, settings, isSmall
   }
 }
 
+async function share(server: LimitedServer, neighbour: (scene: Scene) => Promise<void>): Promise<void> {
+  const options = { servers: [server.listen], logger: silentLogger };
+  await server.start(options.servers);
+  const client = new TaskdClient(options);
+  const workers: Worker[] = [];
+  const usedShare = async (): Promise<number> =>
+    (await server.metric('memory_used_bytes')) / (await server.metric('memory_budget_bytes'));
+  try {
+    const reminder = { processor: 'remind', delayMs: 86_400_000 };
+    await client.runs.submitMany('shop', Array(2_000).fill(reminder));
+    await neighbour({
+      client,
+      async worker(own) {
+        workers.push(new Worker({ ...options, ...own } as WorkerOptions));
+        await workers.at(-1)!.start();
+      },
+      fallsBelow: (most) =>
+        until(`the use was below ${most}`, async () => server.hasDied || (await usedShare()) < most),
+    });
+    await client.runs.submit('shop', reminder);
+    say(`the small app can submit (${await server.figures()})`);
+  } finally {
+    await Promise.all(workers.map((worker) => worker.stop()));
+    await client.close();
+  }
+}
+
 async function runCase(names: string[], count: number, use: (all: LimitedServer[]) => Promise<void>): Promise<void> {
   const chosen = process.argv.slice(2);
   if (chosen.length > 0 && !names.some((name) => chosen.includes(name))) return;
@@ -224,4 +247,7 @@ for (const [layout, count] of Object.entries({ one: 1, three: 3, parts: 1 })) {
 for (const load of new Set(Object.values(loads))) {
   const types = Object.entries(loads).flatMap(([type, each]) => (each === load ? [type] : []));
   await runCase(types, 1, ([server]) => fill(server!, load));
+}
+for (const [name, neighbour] of Object.entries(neighbours)) {
+  await runCase([name], 1, ([server]) => share(server!, neighbour));
 }

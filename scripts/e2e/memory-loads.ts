@@ -1,10 +1,15 @@
-/** For each record type that grows the state: a load that makes a server store it. See e2e-memory.ts. */
+/**
+ * For each record type that grows the state: a load that makes a server store it. Then the loads after which a server must
+ * have room. See e2e-memory.ts.
+ */
 
+import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import type { TaskdClient } from '../../src/client/client.js';
 import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import type { TaskSettings } from '../../src/model/declared-task.js';
 import type { GrowingType } from '../../src/model/state-growth.js';
-import { type ProcessorContext, Throttled, type WorkerOptions } from '../../src/worker/worker.js';
+import { type ProcessorContext, Throttled, task, type WorkerOptions } from '../../src/worker/worker.js';
+import { until } from '../support/until.js';
 
 export interface Load {
   /** Sends one round. `app` returns the name of an app that is removed in the end. The worker serves `app()`. */
@@ -158,4 +163,69 @@ export const loads: Record<GrowingType, Load> = {
     send: ({ apps }, round, app) => apps.setRetention(app(`own${round}`), { succeededMs: dayMs }),
   },
   APP_BIND: { send: ({ runs }) => times(500, () => runs.submit(unique(), { processor: 'p' })) },
+};
+
+export const isRefused = (sending: Promise<unknown>): Promise<boolean> =>
+  sending.then(
+    () => false,
+    (error: unknown) => isTaskdError(error, ErrorCode.STORAGE_FULL) || Promise.reject(error),
+  );
+
+export interface Scene {
+  readonly client: TaskdClient;
+  /** Starts a worker, which is stopped in the end. */
+  worker(options: Pick<WorkerOptions, 'app' | 'processors'> | { readonly tasks: readonly object[] }): Promise<void>;
+  /** Waits until less than this share of the memory budget is in use. */
+  fallsBelow(share: number): Promise<unknown>;
+}
+
+/** Sends 2,500 signals to a new flow of the app, and cancels it. */
+async function signalFlow({ runs }: TaskdClient, app: string, hasKeys: boolean): Promise<void> {
+  const { id } = await runs.submit(app, { processor: 'p' });
+  await times(2_500, () => runs.signal(id, 'event', 1, hasKeys ? { idempotencyKey: unique() } : {}));
+  await runs.cancel(id);
+}
+
+/** The app `shop` has 2,000 waiting runs beside each of these, and must be able to submit more afterwards. */
+export const neighbours: Record<string, (scene: Scene) => Promise<void>> = {
+  async 'signal-keys'({ client, fallsBelow }) {
+    while (!(await isRefused(signalFlow(client, 'hooks', true))));
+    await client.apps.remove('hooks');
+    await fallsBelow(0.85);
+  },
+  async 'cancelled-flows'({ client, fallsBelow }) {
+    for (let i = 0; i < 80; i++) await signalFlow(client, `hooks${i % 8}`, false);
+    await fallsBelow(0.9);
+  },
+  async 'equal-declarations'({ worker, fallsBelow }) {
+    const settings = { app: 'fleet', cron: '0 0 1 1 *', arguments: 'x'.repeat(8_000), run(_: string) {} };
+    const tasks = list(30, (i) => task({ ...settings, name: `t${i}` }));
+    for (let i = 0; i < 400; i++) await worker({ tasks });
+    await fallsBelow(0.8);
+  },
+  async 'large-app'({ client, worker }) {
+    for (let round = 0; !(await isRefused(loads.RUN_SUBMIT.send(client, round, () => 'large'))); round++);
+    let fires = 0;
+    await worker({ app: 'shop', processors: { tick: () => void fires++ } });
+    await client.jobs.put('shop', 'tick', { processor: 'tick', everyMs: 1_000 });
+    await until('the job of the small app has fired', () => fires >= 3);
+  },
+  async 'log-flood'({ client, worker }) {
+    const flood = async (_: unknown, { log, emit }: ProcessorContext) => {
+      for (let i = 0; i < 100; i++) log('x'.repeat(8_000));
+      for (let i = 0; i < 10; i++) await emit('x'.repeat(30_000));
+    };
+    for (let i = 0; i < 10; i++) await worker({ app: 'chatty', processors: { flood } });
+    await worker({ app: 'shop', processors: { say: (_: unknown, { log }: ProcessorContext) => log('hello') } });
+    await client.runs.submitMany(
+      'chatty',
+      list(200, () => ({ processor: 'flood' })),
+    );
+    for (let i = 0; i < 10; i++) {
+      const { id } = await client.runs.submit('shop', { processor: 'say' });
+      const texts: string[] = [];
+      for await (const { text } of client.runs.logs(id, { follow: true })) texts.push(text);
+      if (texts.join() !== 'hello') throw new Error(`the quiet app has lost its line: ${texts.join()}`);
+    }
+  },
 };

@@ -27,6 +27,10 @@ export const fullMemoryMutants: MutantList = {
       edits: [[`${memory}/memory-watch.js`, 'this.#gauge.collect();', ';']],
     },
     { name: 'low memory holds fires', edits: [['roles/scheduler/shard-set.js', 'memory?.pressure', 'undefined']] },
+    {
+      name: 'low memory spares small apps',
+      edits: [[`${memory}/memory-watch.js`, 'this.#heavyApps = heavy;', ';']],
+    },
     { name: 'short memory forgets ended runs', edits: [[`${memory}/forgetter.js`, 'if (isNeeded)', 'if (false)']] },
   ],
 };

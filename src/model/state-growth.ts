@@ -1,9 +1,23 @@
 /** Which records make the schedulers' state grow, by how much, and at which level of memory that is stopped. */
+import { FieldReader } from '../net/wire/fields.js';
 import { taskd } from '../net/wire/generated/messages.js';
 
 /** How full a scheduler's memory is. roles/scheduler/memory/memory-watch.ts has the thresholds. */
 export const MemoryLevel = { ENOUGH: 0, LOW: 1, CRITICAL: 2, FULL: 3 } as const;
 export type MemoryLevel = (typeof MemoryLevel)[keyof typeof MemoryLevel];
+
+/** Low memory, and whom it stops. */
+export interface LowMemoryState {
+  readonly level: MemoryLevel;
+  /** The ids of the apps that use most. The level stops only these. If undefined, it stops all apps. */
+  readonly heavyApps?: ReadonlySet<number> | undefined;
+}
+
+/** The level that counts for the app. An unknown app counts as heavy. */
+export function levelFor(memory: LowMemoryState | undefined, appId: number | undefined): MemoryLevel {
+  if (memory === undefined) return MemoryLevel.ENOUGH;
+  return appId !== undefined && memory.heavyApps?.has(appId) === false ? MemoryLevel.ENOUGH : memory.level;
+}
 
 /**
  * How a record grows the state, which decides what stops it:
@@ -59,6 +73,31 @@ export interface TypedRecord {
 
 export function growthOf(type: number | undefined): Growth {
   return byType[type ?? 0] ?? 'none';
+}
+
+/** The app of a client's record that grows the state. Undefined if the record names only a run, or grows nothing. */
+export function appNamedBy({ type, value }: TypedRecord): number | undefined {
+  if (value === undefined || type === taskd.RecordType.RUN_REPLAY || growthOf(type) === 'none') return undefined;
+  const appTag = 8 * (type === taskd.RecordType.RUN_SIGNAL ? 9 : 1);
+  const reader = new FieldReader();
+  let appId: number | undefined;
+  for (reader.begin(value, 0, value.length); reader.hasMore; ) {
+    const tag = reader.number();
+    if (tag === appTag) appId = reader.number();
+    else reader.skip(tag);
+  }
+  return appId;
+}
+
+// biome-ignore format: a table
+const freeingTypes = new Set<number | undefined>([
+  taskd.RecordType.APP_DELETE, taskd.RecordType.RUN_ERASE, taskd.RecordType.RUNS_EXPIRED, taskd.RecordType.RUNS_FORGOTTEN,
+  taskd.RecordType.JOB_DELETE, taskd.RecordType.JOBS_CHANGED, taskd.RecordType.CALENDAR_PUT,
+]);
+
+/** True if one such record can free much memory, although the number of runs hardly changes. */
+export function mayFreeMuch(type: number | undefined): boolean {
+  return freeingTypes.has(type);
 }
 
 /**

@@ -5,7 +5,15 @@
 
 import { cacheBytesOf } from '../base/memory-budget.js';
 import type { Instance } from '../discovery/instance.js';
-import { growthOf, MemoryLevel, type StateAdmission, type TypedRecord } from '../model/state-growth.js';
+import {
+  appNamedBy,
+  growthOf,
+  type LowMemoryState,
+  levelFor,
+  MemoryLevel,
+  type StateAdmission,
+  type TypedRecord,
+} from '../model/state-growth.js';
 import type { Connections } from '../net/rpc/connections.js';
 import { memoryRefusal } from '../roles/scheduler/memory/memory-texts.js';
 import { MemoryWatch } from '../roles/scheduler/memory/memory-watch.js';
@@ -20,11 +28,14 @@ import { RoomChecks } from './room-checks.js';
 const lowKey = 'memoryLow';
 /** The key of the `MemoryLevel`. */
 const levelKey = 'memoryLevel';
+/** The key of the heavy apps: their ids with commas, or `all`. Older releases lack it. */
+const appsKey = 'memoryApps';
 /** A scheduler that went away with low memory has this long to load its shards and say so again. */
 const restartMs = 15_000;
 
-export function memoryMetadata(level: MemoryLevel, fill: string): Record<string, string> {
-  return { [lowKey]: level === MemoryLevel.ENOUGH ? 'no' : fill, [levelKey]: String(level) };
+export function memoryMetadata({ level, heavyApps }: LowMemoryState, fill: string): Record<string, string> {
+  const apps = heavyApps === undefined ? 'all' : [...heavyApps].join();
+  return { [lowKey]: level === MemoryLevel.ENOUGH ? 'no' : fill, [levelKey]: String(level), [appsKey]: apps };
 }
 
 interface LowScheduler extends Pressure {
@@ -69,9 +80,11 @@ export class ClusterMemory implements StateAdmission {
       const fill = metadata[lowKey];
       if (fill === undefined || instanceId === this.#nodeId) continue;
       const level = Number(metadata[levelKey]) as MemoryLevel;
-      const refusal: Pressure['refusal'] = () => memoryRefusal(instanceId, fill);
+      const apps = metadata[appsKey] ?? 'all';
+      const state = { level, heavyApps: apps === 'all' ? undefined : new Set(apps.split(',').map(Number)) };
+      const refusal: Pressure['refusal'] = () => memoryRefusal(instanceId, fill, state);
       if (fill === 'no') this.#low.delete(instanceId);
-      else this.#low.set(instanceId, { level, refusal, address: addresses[0]!, untilMs: Number.POSITIVE_INFINITY });
+      else this.#low.set(instanceId, { ...state, refusal, address: addresses[0]!, untilMs: Number.POSITIVE_INFINITY });
     }
   }
 
@@ -80,11 +93,20 @@ export class ClusterMemory implements StateAdmission {
     else this.own.admit(shard, records);
   }
 
-  /** Asking slows producers down, so additions pass unchecked below FULL. */
+  /** Asks the scheduler about the records whose fate depends on the shard's state. That slows their producers down. */
   #admitByPeer(shard: number, records: readonly TypedRecord[]): void {
     const peer = this.#peerPressure();
-    assertRoom(peer, records);
-    if (peer?.level !== MemoryLevel.FULL || !records.some(({ type }) => growthOf(type) === 'addition')) return;
+    if (peer === undefined) return;
+    const isOpen = (record: TypedRecord): boolean => {
+      const [growth, appId] = [growthOf(record.type), appNamedBy(record)];
+      if (growth === 'addition') return levelFor(peer, appId) >= MemoryLevel.CRITICAL;
+      return growth === 'run' && appId === undefined && peer.heavyApps !== undefined;
+    };
+    assertRoom(
+      peer,
+      records.filter((record) => !isOpen(record)),
+    );
+    if (!records.some(isOpen)) return;
     if (!this.#checks.hasRoom(this.#connections.to(peer.address, 'calls'), shard, records)) throw peer.refusal();
   }
 

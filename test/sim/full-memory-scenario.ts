@@ -3,7 +3,8 @@
  * scheduler has little memory, and a server is killed at the limit. Then a worker comes. The checkers:
  * - *memory suffices*: the small scheduler never holds more than `runsMax` runs.
  * - *garbage refuses nothing*: at least `runsMin` runs are accepted before the first refusal.
- * - *fires are late, not lost*: none happens at the limit, and each planned time gets a run afterwards.
+ * - *fires are late, not lost*: none of the large app happens at the limit, and each planned time gets a run afterwards.
+ * - *a small app goes on*: at the limit, its job fires, and its runs are accepted.
  * - *work resumes*: the worker gets each of its acknowledged runs, and new runs are accepted while others still wait.
  */
 
@@ -90,8 +91,11 @@ class FullMemory {
         await this.#submit(client);
     };
     const tick = (_: unknown, { dueMs }: TaskContext): void => void this.#fires.add(dueMs);
-    await new Worker({ servers, runtime, app: 'cron', processors: { tick } }).start();
-    await client.jobs.put('cron', 'tick', { processor: 'tick', cron: `*/${fireMs / 1_000} * * * * *`, missed: 'skip' });
+    let smallFires = 0;
+    for (const [app, processor] of Object.entries({ backlog: tick, small: () => void smallFires++ })) {
+      await new Worker({ servers, runtime, app, processors: { tick: processor } }).start();
+      await client.jobs.put(app, 'tick', { processor: 'tick', cron: `*/${fireMs / 1_000} * * * * *`, missed: 'skip' });
+    }
     while (this.#fires.size === 0) await elapse(clock, 1_000);
 
     this.step = 'fill the memory';
@@ -99,9 +103,12 @@ class FullMemory {
     if (counts.accepted < runsMin) throw new Error(`runs were refused after only ${counts.accepted}`);
     await flood(2_000);
     const fires = this.#fires.size;
+    smallFires = 0;
     // Longer than the time after which a fire counts as missed.
     await elapse(clock, 85_000);
     if (this.#fires.size > fires) throw new Error('a job has fired while memory was low');
+    if (smallFires < 8) throw new Error(`the small app's job has fired only ${smallFires} times`);
+    await client.runs.submit('small', { processor: 'tick' });
     this.#processes[random.below(this.#processes.length)]!.restart();
     await flood(25_000);
 

@@ -30,7 +30,7 @@
  */
 import { assert, ErrorCode, type TaskdError } from '../../base/errors.js';
 import { producerWindowBatches } from '../../base/limits.js';
-import { growthOf } from '../../model/state-growth.js';
+import { appNamedBy, growthOf } from '../../model/state-growth.js';
 import { pauseLimitMs } from '../../net/rpc/backoff.js';
 import type { Random } from '../../runtime/random.js';
 import { BatchMemory } from '../../storage/batch/batch-memory.js';
@@ -146,11 +146,12 @@ export class SendQueue<T> {
   #resetting: TaskdError | undefined;
   #settledMs = 0;
   /**
-   * When the broker last refused a batch for a low disk. It refuses a whole batch for one new run, so for a while, new runs
-   * don't share their batches with other records, such as the cancels that free the space.
+   * When the broker last refused a batch for lack of disk space or memory. It refuses a whole batch for one new run, so for a
+   * while, new runs don't share their batches with those of other apps, or with records such as the cancels that free the space.
    */
   #lowDiskMs = Number.NEGATIVE_INFINITY;
   #lastType: number | undefined;
+  #lastAppId: number | undefined;
 
   constructor(random: Random, options: SendQueueOptions, memory: BatchMemory = new BatchMemory()) {
     this.#random = random;
@@ -211,7 +212,11 @@ export class SendQueue<T> {
     const open = this.#open;
     if (open !== undefined && (open.batchClass !== batchClass || Math.abs(sinceMs - open.createdMs) > this.#slackMs))
       this.#seal();
-    if (sinceMs < this.#lowDiskMs + lowDiskMsMax && growthOf(record.type) !== growthOf(this.#lastType)) this.#seal();
+    if (sinceMs < this.#lowDiskMs + lowDiskMsMax) {
+      const appId = appNamedBy(record);
+      if (growthOf(record.type) !== growthOf(this.#lastType) || appId !== this.#lastAppId) this.#seal();
+      this.#lastAppId = appId;
+    }
     this.#lastType = record.type;
     if (this.#builder === undefined || !this.#builder.append(record)) {
       this.#seal();

@@ -171,11 +171,8 @@ export class Scheduler {
 
   /** Discards all state, if there is any, and starts to follow the logs in `topics`. */
   #open(topics: Topics): void {
-    const reopen = (level: 'error' | 'warn', reason: string) => (): void => {
-      if (this.#isStopped || this.#shardSet !== shardSet) return;
-      this.#runtime.logger[level]({}, reason);
-      this.#open(topics);
-    };
+    const { logger } = this.#runtime;
+    const isOpen = (): boolean => !this.#isStopped && this.#shardSet === shardSet;
     this.#shardSet?.discard();
     const shardSet: ShardSet = new ShardSet(this.#runtime, this.#deps, topics, this.#options, {
       nodeId: this.#nodeId,
@@ -183,8 +180,17 @@ export class Scheduler {
       replayRules: this.#options.replayRules,
       release: this.#options.release,
       nextSessionId: () => ++this.#sessionId,
-      logReplaced: reopen('error', 'the broker was restored from an older copy of its data: rereading all logs'),
-      logTrimmed: reopen('warn', 'a log was cleaned before this scheduler read it: loading the shards again'),
+      logReplaced: () => {
+        if (!isOpen()) return;
+        logger.error({}, 'the broker was restored from an older copy of its data: rereading all logs');
+        this.#open(topics);
+      },
+      logTrimmed: (shard) => {
+        if (!isOpen()) return;
+        logger.warn({ shard }, 'a log was cleaned before this scheduler read it: loading its shard again');
+        shardSet.reload(shard);
+        this.#stall?.watch(shardSet.drivers);
+      },
       logMissing: (onSameFolder) => void this.#checkDataFolder(onSameFolder),
     });
     this.#shardSet = shardSet;

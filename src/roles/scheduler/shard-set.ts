@@ -6,7 +6,7 @@ import { type AlarmOptions, Alarms } from './alarms/alarms.js';
 import { AppDirectory } from './apps/app-directory.js';
 import { type FitnessChecks, ShardAssignment } from './assignment/shard-assignment.js';
 import { AuditService } from './audit/audit-service.js';
-import { logEntries } from './audit/entry-log.js';
+import { logShardEntries, logSplitEntries } from './audit/entry-log.js';
 import { CommandService } from './commands/command-service.js';
 import { argumentsBytesDefault } from './core/shard-core.js';
 import { ErasureRelay } from './erasure/erasure-relay.js';
@@ -70,6 +70,7 @@ export class ShardSet {
   readonly topics: Topics;
   readonly assignment: ShardAssignment;
   readonly apps: AppDirectory;
+  /** By shard. `reload` replaces a driver in this array. */
   readonly drivers: readonly ShardDriver[];
   readonly relay: CallRelay;
   readonly queries: QueryService;
@@ -91,6 +92,7 @@ export class ShardSet {
   readonly history: HistoryWriter | undefined;
   /** What works on the drivers in the background, in the order of the starts. */
   readonly #tasks: readonly { start(): void; stop(): void | Promise<void> }[];
+  readonly #replace: (shard: number) => ShardDriver;
 
   constructor(
     runtime: Runtime,
@@ -168,18 +170,25 @@ export class ShardSet {
         return { leases, isDiskLow: false, memory: lowMemory };
       },
     };
-    const drivers: readonly ShardDriver[] = Array.from(
-      { length: partitions },
-      (_, shard) => new ShardDriver(runtime, shard, deps.taskLog(jobsTopicId, shard), scheduler),
-    );
+    const newDriver = (shard: number): ShardDriver => {
+      const driver = new ShardDriver(runtime, shard, deps.taskLog(jobsTopicId, shard), scheduler);
+      logShardEntries(runtime.logger, apps, shard, driver.core);
+      return driver;
+    };
+    const drivers: ShardDriver[] = Array.from({ length: partitions }, (_, shard) => newDriver(shard));
+    this.#replace = (shard) => {
+      const driver = (drivers[shard] = newDriver(shard));
+      memory?.watch(drivers);
+      history?.watch(driver);
+      return driver;
+    };
     this.drivers = drivers;
     memory?.watch(drivers);
     this.queries = new QueryService(runtime.clock, apps, drivers);
     this.failures = new FailureService(runtime.clock, apps, this.queries);
     this.commands = new CommandService(deps, jobsTopicId, apps, this.queries, memory);
     this.audit = new AuditService(apps, drivers, this.queries, runtime);
-    const cores = drivers.map(({ core }) => core);
-    logEntries(runtime.logger, apps, cores);
+    logSplitEntries(runtime.logger, apps, (shard) => drivers[shard]?.core.isActive === true);
     this.logs = new RunLogs(deps, runtime, apps, this.queries);
     this.output = new OutputService(this.logs, apps, this.queries, runtime);
     const { queries, output, logs } = this;
@@ -212,6 +221,18 @@ export class ShardSet {
     this.assignment.start(() => {
       for (const driver of this.drivers) driver.assignmentChanged();
     });
+  }
+
+  /**
+   * Discards the state of a shard whose log was trimmed before it was read, and loads it again. The other shards keep their
+   * states. But what their owner has concluded from this one lacks the trimmed records, so its epochs end first.
+   */
+  reload(shard: number): void {
+    const stale = this.drivers[shard]!;
+    stale.abandon();
+    void stale.stop();
+    for (const driver of this.drivers) driver.endEpoch();
+    this.#replace(shard).start();
   }
 
   /**

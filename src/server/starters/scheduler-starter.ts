@@ -126,7 +126,7 @@ export class SchedulerStarter implements Starter {
   async check(membership: Membership): Promise<void> {
     const { kafka, rivals, memory } = this.#host;
     if (memory.own !== undefined)
-      memory.own.onLevel = (level, fill) => membership.amend(this.service, memoryMetadata(level, fill));
+      memory.own.onChange = (state, fill) => membership.amend(this.service, memoryMetadata(state, fill));
     const index = this.#logs?.index;
     if (index !== undefined) {
       index.onRole = () => membership.amend(this.service, { history: index.isIndexer ? 'indexes' : 'forwards' });

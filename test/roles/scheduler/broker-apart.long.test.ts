@@ -8,10 +8,11 @@ import { startRoles } from '../../../src/server/roles.js';
 import { type ProcessorContext, Worker } from '../../../src/worker/worker.js';
 import { MIB, ModelMemory } from '../../support/model-memory.js';
 import t from '../../support/tap.js';
-import { fullMib } from './memory-world.js';
-import { address } from './policy-world.js';
+import { criticalMib, fullMib } from './memory-world.js';
+import { address, range } from './policy-world.js';
 
-t.test('at full memory, a broker without a scheduler takes awaited signals, resumes and removals', async (t) => {
+/** A broker, and two schedulers. `memory` is that of the second. */
+function apart() {
   const world = new SimWorld(1);
   const servers = [address];
   const serve = (roles: Role[], port: number): ModelMemory => {
@@ -24,7 +25,11 @@ t.test('at full memory, a broker without a scheduler takes awaited signals, resu
   };
   serve(['nameserver', 'broker'], address.port);
   serve(['scheduler'], address.port + 1);
-  const memory = serve(['scheduler'], address.port + 2);
+  return { world, servers, memory: serve(['scheduler'], address.port + 2) };
+}
+
+t.test('at full memory, a broker without a scheduler takes awaited signals, resumes and removals', async (t) => {
+  const { world, servers, memory } = apart();
   let state = '';
   world.process('user').start(async (runtime) => {
     const { runs, apps, calendars, budgets } = new TaskdClient({ servers, runtime });
@@ -46,4 +51,23 @@ t.test('at full memory, a broker without a scheduler takes awaited signals, resu
   });
   await world.run({ untilMs: 120_000, until: () => state !== '' });
   t.equal(state, 'SUCCEEDED');
+});
+
+t.test('a broker without a scheduler refuses only the app that uses most', async (t) => {
+  const { world, servers, memory } = apart();
+  let isOver = false;
+  world.process('user').start(async (runtime) => {
+    const { runs } = new TaskdClient({ servers, runtime });
+    const submit = async (app: string) => (await runs.submit(app, { processor: 'p' })).id;
+    const [large] = await Promise.all(range(1_000).map(() => submit('large')));
+    memory.liveBytes = () => criticalMib * MIB;
+    await elapse(runtime.clock, 12_000);
+    const refused = { code: ErrorCode.STORAGE_FULL, message: /this app/ };
+    await t.rejects(submit('large'), refused);
+    await t.rejects(runs.signal(large!, 'unasked'), refused);
+    await runs.signal(await submit('small'), 'unasked');
+    isOver = true;
+  });
+  await world.run({ untilMs: 120_000, until: () => isOver });
+  t.ok(isOver);
 });

@@ -82,13 +82,17 @@ t.test('critical memory refuses settings that add to the state, and takes those 
       () => jobs.put('a', 'job', { processor: 'p', arguments: name }),
       () => calendars.put('a', name, ['2040-01-01']),
       () => budgets.put('a', name, { concurrency: 1 }),
-      () => apps.setLimits(name, { concurrency: 1 }),
     ];
+    const limit = (app: string) => apps.setLimits(app, { concurrency: 1 });
     for (const put of puts('old')) await put();
+    await limit('old');
     await use(criticalMib);
     for (const put of puts('longer')) await t.rejects(put(), refused);
     for (const put of puts('old')) await t.resolves(put());
     await t.resolves(Promise.all([calendars.remove('a', 'old'), budgets.remove('a', 'old'), apps.pause('a')]));
+    await use(fullMib);
+    await t.rejects(limit('new'), refused);
+    await t.resolves(limit('old'));
   }),
 );
 

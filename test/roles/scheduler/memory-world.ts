@@ -1,4 +1,5 @@
 import { MIB, ModelMemory } from '../../support/model-memory.js';
+import type { StandaloneOptions } from '../../support/standalone.js';
 import { onStage, range, type Stage } from './policy-world.js';
 
 /** Of a budget of 88 MiB. */
@@ -12,7 +13,11 @@ interface MemoryStage extends Stage {
   submit(processor?: string): Promise<string>;
 }
 
-export function withBacklog(runs: number, play: (stage: MemoryStage) => Promise<void>): Promise<void> {
+export function withBacklog(
+  runs: number,
+  play: (stage: MemoryStage) => Promise<void>,
+  options: Partial<StandaloneOptions> = {},
+): Promise<void> {
   const memory = new ModelMemory();
   const begin = async (stage: Stage): Promise<void> => {
     const submit = async (processor = 'absent') =>
@@ -24,5 +29,5 @@ export function withBacklog(runs: number, play: (stage: MemoryStage) => Promise<
     await Promise.all(range(runs).map(() => submit()));
     await play({ ...stage, memory, use, submit });
   };
-  return onStage(begin, { memoryGauge: memory });
+  return onStage(begin, { ...options, memoryGauge: memory });
 }

@@ -4,7 +4,6 @@ import type { Computation } from '../../../runtime/compute.js';
 import { Entry } from './entry.js';
 import { groupRuns, Signer, signatureBytesMax } from './run-text.js';
 
-const entry = new Entry();
 const signer = new Signer();
 
 /**
@@ -27,6 +26,7 @@ export function scanEntries(entries: Uint8Array, positionBytes: Uint8Array): Uin
 
 /** `entries` begins at the position `first`. */
 function signGroup(entries: Uint8Array, positions: Uint32Array, first: number): void {
+  const entry = new Entry();
   const words = new DataView(entries.buffer);
   signer.clear();
   for (let i = 0; i + 1 < positions.length; i++) {

@@ -5,7 +5,6 @@ import { ancestorAppTerm, ancestorTerm, keyTerm, labelTerm, parentTerm } from '.
 /** A literal, so that the thread that runs entry-scan.ts need not load the generated messages. */
 const cancelled: taskd.RunState.CANCELLED = 7;
 
-const reader = new FieldReader();
 const view = range();
 const innerReader = new FieldReader();
 const [field, labelName, labelValue, ancestorApp] = [range(), range(), range(), range()];
@@ -18,6 +17,8 @@ const utf8 = new TextDecoder();
  */
 export class Entry {
   value: Uint8Array = new Uint8Array(0);
+  /** A shared reader would keep the last block in memory. */
+  readonly #reader = new FieldReader();
   /** Offset of the record that ended the run, in the log of its shard. */
   cause = 0;
   shard = 0;
@@ -66,6 +67,7 @@ export class Entry {
     this.value = value;
     this.cause = this.detailPieces = 0;
     clear(view);
+    const reader = this.#reader;
     reader.begin(value, start, end);
     while (reader.hasMore) {
       const tag = reader.number();
@@ -83,6 +85,7 @@ export class Entry {
     if (links.start === links.end) return;
     let caller = -1;
     let callerShard = this.shard;
+    const reader = this.#reader;
     reader.begin(value, links.start, links.end);
     while (reader.hasMore) {
       const tag = reader.number();
@@ -113,6 +116,7 @@ export class Entry {
     clear(this.result);
     clear(this.error);
     clear(this.links);
+    const reader = this.#reader;
     reader.begin(this.value, view.start, view.end);
     while (reader.hasMore) {
       const tag = reader.number();
@@ -171,6 +175,7 @@ function addAncestorTerms(value: Uint8Array, ancestor: Range, ownShard: number, 
 /** Tells which piece of which run an encoded `RunDetail` is. Returns undefined if it is malformed. */
 export function readPiece(value: Uint8Array): { shard: number; run: number; index: number } | undefined {
   const piece = { shard: 0, run: 0, index: 0 };
+  const reader = new FieldReader();
   reader.begin(value, 0, value.length);
   while (reader.hasMore) {
     const tag = reader.number();

@@ -128,8 +128,8 @@ export class HistoryStore {
   #openSinceMs = Number.POSITIVE_INFINITY;
   /** The next offset to index. After a start it can be below the open block: see `BlockFolder.open`. */
   #nextOffset = 0;
-  /** A block that has been written to its file. The next block can reuse its memory. */
-  #spare: BlockBuilder | undefined;
+  /** A block that has been written to its file. The next block reuses its memory, unless a garbage collection comes first. */
+  #spare: WeakRef<BlockBuilder> | undefined;
   /** Blocks that were passed to a search. Their memory must not be reused, because the search could still read it. */
   readonly #searched = new WeakSet<BlockBuilder>();
   /**
@@ -619,7 +619,7 @@ export class HistoryStore {
     const ends = Array.from(this.#ends, ([shard, { cause, run }]) => [shard, cause, run] as const);
     const state = this.#folder.encodeState(Math.min(this.#open.end, this.#pieces.firstOffset));
     this.#full.push({ builder: this.#open, ends, state });
-    this.#open = new BlockBuilder(this.#open.end, this.#spare);
+    this.#open = new BlockBuilder(this.#open.end, this.#spare?.deref());
     this.#openSinceMs = Number.POSITIVE_INFINITY;
     this.#spare = undefined;
     if (this.#full.length > this.#fullBlocksMax) this.#pause();
@@ -646,7 +646,7 @@ export class HistoryStore {
         this.#full.shift();
         this.#hasFailedWrite = false;
         this.#mirror?.added();
-        if (!this.#searched.has(next.builder)) this.#spare = next.builder;
+        if (!this.#searched.has(next.builder)) this.#spare = new WeakRef(next.builder);
       } catch (error) {
         // It is safe to give up when stopping, because the runs are read from the topic again at the next start.
         if (this.#isStopped) break;

@@ -11,27 +11,29 @@ import type { ShardCore } from '../core/shard-core.js';
 
 type Apps = Pick<AppDirectory, 'nameOf' | 'withId' | 'isCaughtUp' | 'splits'>;
 
-/** `cores` has one core for each shard, in order. */
-export function logEntries(logger: Logger, apps: Apps, cores: readonly ShardCore[]): void {
-  const log = (source: number, entry: taskd.AuditEntry.$Properties): void => {
-    const { author, action, name, run } = entry;
-    const [timeMs, appId] = [entry.timeMs ?? 0, entry.appId ?? 0];
-    const fields = {
-      ...{ id: entryId({ timeMs, source, sequence: entry.sequence! }), timeMs },
-      ...{ token: author?.name || undefined, tokenId: author?.tokenId || undefined, via: author?.via || undefined },
-      ...{ action, app: apps.nameOf(appId), appId, about: name || undefined },
-      run: run == null ? undefined : formatRunId(source - firstShardSource, run),
-    };
-    logger.info(fields, 'an audit entry');
+export function logShardEntries(logger: Logger, apps: Pick<Apps, 'nameOf'>, shard: number, core: ShardCore): void {
+  core.audit.onAdded = (entry, isRepeated) => {
+    if (!core.isActive && !isRepeated) return;
+    log(logger, apps, firstShardSource + shard, entry);
+    core.audit.markLogged(entry.sequence!);
   };
-  cores.forEach((core, shard) => {
-    core.audit.onAdded = (entry, isRepeated) => {
-      if (!core.isActive && !isRepeated) return;
-      log(firstShardSource + shard, entry);
-      core.audit.markLogged(entry.sequence!);
-    };
-  });
+}
+
+/** The owner of an app's home shard logs its splits. */
+export function logSplitEntries(logger: Logger, apps: Apps, isOwned: (shard: number) => boolean): void {
   apps.splits.audit.onAdded = (entry) => {
-    if (apps.isCaughtUp && cores[apps.withId(entry.appId ?? 0)!.shard]?.isActive) log(splitSource, entry);
+    if (apps.isCaughtUp && isOwned(apps.withId(entry.appId ?? 0)!.shard)) log(logger, apps, splitSource, entry);
   };
+}
+
+function log(logger: Logger, apps: Pick<Apps, 'nameOf'>, source: number, entry: taskd.AuditEntry.$Properties): void {
+  const { author, action, name, run } = entry;
+  const [timeMs, appId] = [entry.timeMs ?? 0, entry.appId ?? 0];
+  const fields = {
+    ...{ id: entryId({ timeMs, source, sequence: entry.sequence! }), timeMs },
+    ...{ token: author?.name || undefined, tokenId: author?.tokenId || undefined, via: author?.via || undefined },
+    ...{ action, app: apps.nameOf(appId), appId, about: name || undefined },
+    run: run == null ? undefined : formatRunId(source - firstShardSource, run),
+  };
+  logger.info(fields, 'an audit entry');
 }

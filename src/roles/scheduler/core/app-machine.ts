@@ -173,7 +173,7 @@ export class AppMachine {
       if (queues.of(row).app === app) group.isProvisional = false;
     });
     if (app.idempotencyKeys) yield* app.idempotencyKeys.clear();
-    yield* this.#state.receipts.freeKeys(appId);
+    yield* this.#state.receipts.appDeleted(appId);
     app.limits = app.idempotencyKeys = undefined;
     app.limitedAt = 0;
     app.pauses = undefined;

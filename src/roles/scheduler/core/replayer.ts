@@ -9,6 +9,7 @@ import {
   replayRulesConversations,
   replayRulesDecisions,
   replayRulesDeclarations,
+  replayRulesDefaults,
   replayRulesDeploys,
   replayRulesErasure,
   replayRulesFirst,
@@ -625,8 +626,10 @@ export class Replayer {
       }
       case RecordType.RUNS_FORGOTTEN: {
         const message = this.#decision(taskd.RunsForgotten, value);
-        if (message !== undefined) yield* this.runs.memory.forgotten(message);
-        return message !== undefined;
+        if (message === undefined) return false;
+        yield* this.runs.memory.forgotten(message);
+        if (state.rules >= replayRulesDefaults) yield* state.receipts.sweepAll(appendMs);
+        return true;
       }
     }
   }

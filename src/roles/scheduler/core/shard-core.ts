@@ -3,7 +3,7 @@ import { atOnce, isBreak, type Sliced } from '../../../base/sliced.js';
 import type { LabelList } from '../../../model/labels.js';
 import { releaseFor } from '../../../model/releases.js';
 import { replayRulesNewest } from '../../../model/replay-rules.js';
-import type { MemoryLevel } from '../../../model/state-growth.js';
+import type { LowMemoryState } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
@@ -408,7 +408,8 @@ export class ShardCore {
       if (!this.#owner.isActive) return false;
       this.#owner.declarations.check(session);
     }
-    this.#owner.declarations.joined(this.#owner.sessions.attach(session, this.#owner.monoMs));
+    const { declarations, sessions, monoMs } = this.#owner;
+    declarations.joined(sessions.attach(declarations.shared(session), monoMs));
     return true;
   }
 
@@ -614,9 +615,9 @@ export class ShardCore {
   }
 
   /** Returns how many of the lease's steps there is memory for. See dispatch/low-memory.ts. */
-  admitSteps(appId: number, lease: taskd.LeaseSteps, level: MemoryLevel): number {
+  admitSteps(appId: number, lease: taskd.LeaseSteps, memory: LowMemoryState | undefined): number {
     const row = leasedRow(this.#state, appId, lease);
-    return row === 0 ? lease.steps.length : this.#owner.lowMemory.admitSteps(row, lease, level);
+    return row === 0 ? lease.steps.length : this.#owner.lowMemory.admitSteps(row, lease, memory);
   }
 
   /** See `LowMemory.holdForApp`. */

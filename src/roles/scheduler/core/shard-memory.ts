@@ -1,5 +1,7 @@
+import { replayRulesDefaults } from '../../../model/replay-rules.js';
 import type { TypedRecord } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { addAppBytes, sample, type WeighedState } from './app-bytes.js';
 import { noBytes, tryDecode } from './hot-records.js';
 import type { Tables } from './shard-state.js';
 import { awaitsSignal, keyHolder } from './steps/signals.js';
@@ -23,10 +25,8 @@ export const backlogMin = 1_000;
 const sampledKeysMax = 32_768;
 /** More than the ended runs that a shard keeps, without bursts. */
 const weighedRunsMax = 250_000;
-/** Its multiples spread evenly, and follow no period that keys might have. */
-const goldenRatio = (Math.sqrt(5) - 1) / 2;
 
-type State = Tables<'runs' | 'queues' | 'jobs' | 'ended' | 'journals' | 'accounts' | 'relations'>;
+type State = WeighedState & Tables<'ended' | 'relations' | 'rules'>;
 
 /** What a shard keeps in memory, and what it can give up. */
 export class ShardMemory {
@@ -60,7 +60,7 @@ export class ShardMemory {
     let copiedBytes = 0;
     for (const job of jobs.all()) copiedBytes += job.argumentsBytes;
     // What is large counts once more for each KiB.
-    let units = jobs.size + this.#state.accounts.size + Math.floor(copiedBytes / 1_024);
+    let units = jobs.size + this.#state.accounts.size + this.#state.receipts.size + Math.floor(copiedBytes / 1_024);
     if (runs.size > weighedRunsMax) units += backlogMin;
     else if (unfinished + dead < backlogMin && journals.size > 0) {
       runs.walkDown(Number.POSITIVE_INFINITY, (row) => {
@@ -85,14 +85,29 @@ export class ShardMemory {
   #heldKeys(wallMs: number): number {
     const { runs, relations } = this.#state;
     const { table, run, untilMs } = relations.keys;
-    const count = Math.min(table.slots, sampledKeysMax);
     let held = 0;
-    for (let i = 0; i < count; i++) {
-      const slot = 1 + (count === table.slots ? i : Math.floor(((i * goldenRatio) % 1) * table.slots));
+    sample(table.slots, sampledKeysMax, (slot, weight) => {
       const id = run.get(slot);
-      if (id >= 0 && (wallMs < untilMs.get(slot) || (runs.find(id) !== 0 && runs.isLive(runs.find(id))))) held++;
-    }
-    return held && Math.round((held * table.slots) / count);
+      if (id >= 0 && (wallMs < untilMs.get(slot) || (runs.find(id) !== 0 && runs.isLive(runs.find(id)))))
+        held += weight;
+    });
+    return Math.round(held);
+  }
+
+  /** Adds each app's estimated bytes in this shard. */
+  addAppBytes(bytesByApp: Map<number, number>, wallMs: number): void {
+    const { size } = this.#state.relations.keys.table;
+    addAppBytes(this.#state, size && Math.min(1, this.#heldKeys(wallMs) / size), bytesByApp);
+  }
+
+  /** The app of the run that a RunReplay or a RunSignal names, if the shard has that run. */
+  appOfRunIn({ type, value = noBytes }: TypedRecord): number | undefined {
+    const { queues, journals } = this.#state;
+    if (type !== RecordType.RUN_REPLAY && type !== RecordType.RUN_SIGNAL) return undefined;
+    const named =
+      type === RecordType.RUN_REPLAY ? tryDecode(taskd.RunReplay, value) : tryDecode(taskd.RunSignal, value);
+    const row = named === undefined ? 0 : journals.rowFor(named.run);
+    return row === 0 ? undefined : queues.of(row).app.id;
   }
 
   /** True if a client's addition removes something, or takes the place of something that is as large. */
@@ -148,6 +163,11 @@ export class ShardMemory {
       default:
         return false;
     }
+  }
+
+  /** True if a RunsForgotten would drop the receipts of signals. Time alone drops none. */
+  hasExpiredReceipts(wallMs: number): boolean {
+    return this.#state.rules >= replayRulesDefaults && this.#state.receipts.hasDue(wallMs);
   }
 
   /** Of the runs that ended before the offset `endedBefore`, half ended before the result. 0 if they are few. */

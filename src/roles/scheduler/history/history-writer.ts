@@ -90,11 +90,15 @@ export class HistoryWriter {
   }
 
   start(): void {
-    for (const driver of this.#drivers) {
-      driver.onDispatched = () => this.#dispatched(driver);
-      driver.isHistoryBehind = () => this.#isBehind(driver);
-    }
+    for (const driver of this.#drivers) this.watch(driver);
     this.#plan(roundMs);
+  }
+
+  /** Call this with a driver that replaces another. */
+  watch(driver: ShardDriver): void {
+    for (const former of this.#queues.keys()) if (former.shard === driver.shard) this.#queues.delete(former);
+    driver.onDispatched = () => this.#dispatched(driver);
+    driver.isHistoryBehind = () => this.#isBehind(driver);
   }
 
   /** Stops without writing the remaining runs. Each shard's next owner writes them. */

@@ -36,6 +36,7 @@ import { checkMayViewApp, checkMayWork } from '../rights.js';
 import type { SchedulerDeps, TopicInfo } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { readPage } from './run-log-page.js';
+import { SharedRoom } from './shared-room.js';
 
 /**
  * How far a read scans before a run's start and after its end. This margin allows for clock skew between brokers, and
@@ -74,7 +75,6 @@ export class RunLogs {
   readonly #apps: AppDirectory;
   readonly #queries: QueryService;
   #topic: Promise<TopicInfo> | undefined;
-  #storingBytes = 0;
   #readers = 0;
   /** For each run whose worker has said that more lines will follow: the time at which we stop expecting them. */
   readonly #moreUntilMs = new Map<string, number>();
@@ -82,13 +82,13 @@ export class RunLogs {
   readonly #lineCounts = new Uint32Array(lineCounters);
   /** The last append to each partition. */
   readonly #appends = new Map<number, Promise<unknown>>();
-  /** Maximum bytes of log writes in flight. Above this, workers get BUSY, and drop the lines. */
-  readonly #storingBytesMax: number;
+  /** For the log writes in flight. Without room, workers get BUSY, and drop the lines. */
+  readonly #room: SharedRoom;
 
   constructor(deps: SchedulerDeps, runtime: Runtime, apps: AppDirectory, queries: QueryService) {
     this.#deps = deps;
     this.#clock = runtime.clock;
-    this.#storingBytesMax = poolBytes(runtime, 'runLogs');
+    this.#room = new SharedRoom(poolBytes(runtime, 'runLogs'));
     this.#logger = runtime.logger;
     this.#apps = apps;
     this.#queries = queries;
@@ -103,10 +103,13 @@ export class RunLogs {
     const records: EncodedPart[] = [];
     const progress: taskd.RunProgress.$Properties[] = [];
     let bytes = 0;
+    // A worker serves one app.
+    let appId = 0;
     for (const part of parts as taskd.RunLogPart[]) {
       const run = driver.core.views.run(part.run);
       if (run === undefined || run.isErased) continue;
-      checkMayWork(this.#apps.nameOf(run.appId), call.peer);
+      ({ appId } = run);
+      checkMayWork(this.#apps.nameOf(appId), call.peer);
       this.#noteMore(driver.shard, part);
       const done = progressIn(part);
       if (done !== undefined && !isFinal(run.state)) progress.push({ run: part.run, attempt: part.attempt, done });
@@ -121,23 +124,17 @@ export class RunLogs {
       records.push({ run: part.run, value });
     }
     bytes += progress.length * progressBytes;
-    if (this.#storingBytes + bytes > this.#storingBytesMax) {
-      throw busy('too many log lines are being stored', 1_000);
-    }
-    this.#storingBytes += bytes;
-    Promise.all([this.#appendProgress(driver, progress), this.#appendLines(driver, records)])
-      .then(
-        ([progressAt]) => {
-          for (const part of parts as taskd.RunLogPart[]) if (part.position > 0) driver.core.logStored(part);
-          // After a takeover the record is void. The call then fails, and the worker sends its progress again.
-          if (progressAt === undefined) call.reply({});
-          else this.#queries.whenApplied(driver, progressAt, call, () => call.reply({}));
-        },
-        (error: unknown) => call.fail(error),
-      )
-      .finally(() => {
-        this.#storingBytes -= bytes;
-      });
+    if (!this.#room.admits(appId, bytes)) throw busy('too many log lines are being stored', 1_000);
+    const write = Promise.all([this.#appendProgress(driver, progress), this.#appendLines(driver, records)]);
+    this.#room.during(appId, bytes, write).then(
+      ([progressAt]) => {
+        for (const part of parts as taskd.RunLogPart[]) if (part.position > 0) driver.core.logStored(part);
+        // After a takeover the record is void. The call then fails, and the worker sends its progress again.
+        if (progressAt === undefined) call.reply({});
+        else this.#queries.whenApplied(driver, progressAt, call, () => call.reply({}));
+      },
+      (error: unknown) => call.fail(error),
+    );
   }
 
   /** Appends at once, so that the record comes before the attempt's report. Resolves with its offset, if there is one. */

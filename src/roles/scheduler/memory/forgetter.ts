@@ -11,6 +11,7 @@ const passMs = 3_000;
 /**
  * While memory is short, makes the owned shards forget the older half of their ended runs, with the record that a
  * short disk uses. Otherwise finishing a backlog might free nothing. Without a history, it waits until memory is low.
+ * The same record drops the expired keys of signals, which otherwise go only when new signals are accepted.
  */
 export class Forgetter {
   readonly #clock: Clock;
@@ -47,7 +48,7 @@ export class Forgetter {
     if (this.#history?.hasAllEvictedRuns(driver) === false) return;
     const historyEnd = this.#history?.writtenBefore(driver) ?? Number.POSITIVE_INFINITY;
     const before = core.memory.olderHalf(Math.min(this.#ends[shard]!, historyEnd));
-    if (before === 0) return;
+    if (before === 0 && !core.memory.hasExpiredReceipts(this.#clock.wallMs())) return;
     const value = taskd.RunsForgotten.encode({ epoch: core.epoch, before }).finish();
     // If this fails, the next pass tries again.
     log.append([{ type: taskd.RecordType.RUNS_FORGOTTEN, value }], BatchClass.OWNER).catch(() => {});

@@ -1,6 +1,7 @@
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { limitFor, type MemoryFill } from '../../../base/memory-budget.js';
 import { settingName } from '../../../base/setting-names.js';
+import type { LowMemoryState } from '../../../model/state-growth.js';
 
 const limitNames: Record<MemoryFill['source'], string> = {
   setting: settingName('--memory-max'),
@@ -19,8 +20,9 @@ export function describeFill({ usedBytes, budgetBytes, limitBytes, source }: Mem
 }
 
 /** The error has the code of a full disk, because clients treat both alike: it is final. */
-export function memoryRefusal(nodeId: string, fill: string): TaskdError {
-  const cause = `the memory of server ${nodeId} is nearly full (${fill})`;
+export function memoryRefusal(nodeId: string, fill: string, { heavyApps }: LowMemoryState): TaskdError {
+  const why = heavyApps === undefined ? '' : ', and this app is among those that use most of it';
+  const cause = `the memory of server ${nodeId} is nearly full (${fill})${why}`;
   return new TaskdError(
     ErrorCode.STORAGE_FULL,
     `new runs, jobs and other additions are refused, because ${cause}: ${memoryRemedy}; then try again`,

@@ -24,7 +24,9 @@ import type { HealthProblem } from '../../../model/health-problem.js';
 import {
   growthBytes,
   growthOf,
+  type LowMemoryState,
   MemoryLevel,
+  mayFreeMuch,
   type StateAdmission,
   type TypedRecord,
 } from '../../../model/state-growth.js';
@@ -35,7 +37,7 @@ import { backlogMin } from '../core/shard-memory.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { LoadProgress } from './load-progress.js';
 import { appRefusal, describeFill, memoryRefusal, memoryRemedy, tooLargeText } from './memory-texts.js';
-import { assertRoom, type Pressure } from './refusals.js';
+import { assertRoom, heavyAppsOf, type Pressure } from './refusals.js';
 
 /** From here on memory is *short*: shards forget ended runs that the history has. */
 const shortShare = 0.7;
@@ -58,8 +60,8 @@ const pendingMsMax = 3_000;
 const fewApps = 1_000;
 
 export class MemoryWatch implements StateAdmission {
-  /** Called when this scheduler's level changes, with the figures. */
-  onLevel: (level: MemoryLevel, fill: string) => void = () => {};
+  /** Called when this scheduler's level or its heavy apps change, with the figures. */
+  onChange: (state: LowMemoryState, fill: string) => void = () => {};
   /** Undefined unless another scheduler's memory is low. */
   peerPressure: () => Pressure | undefined = () => undefined;
   readonly #runtime: Runtime;
@@ -79,6 +81,9 @@ export class MemoryWatch implements StateAdmission {
   #limitsReadMs: number;
   #isFilling = false;
   #level: MemoryLevel = MemoryLevel.ENOUGH;
+  #heavyApps: ReadonlySet<number> | undefined;
+  /** True if `#heavyApps` was chosen since the last collection. */
+  #isWeighed = false;
   #isLoading = true;
   #progress: LoadProgress | undefined;
   #pendingBytes = 0;
@@ -86,6 +91,8 @@ export class MemoryWatch implements StateAdmission {
   /** The estimated growth by replay since the last reading, and since the last collection. */
   #unreadBytes = 0;
   #grownBytes = 0;
+  /** True if replay may have freed much since the last collection. */
+  #hasFreed = false;
 
   constructor(runtime: Runtime, gauge: MemoryGauge, nodeId: string) {
     this.#runtime = runtime;
@@ -129,7 +136,12 @@ export class MemoryWatch implements StateAdmission {
   get pressure(): Pressure | undefined {
     const peer = this.peerPressure();
     if (this.#level <= (peer?.level ?? MemoryLevel.ENOUGH)) return peer;
-    return { level: this.#level, refusal: () => memoryRefusal(this.#nodeId, describeFill(this.#fill)) };
+    const [level, heavyApps] = [this.#level, this.#heavyApps];
+    return {
+      level,
+      heavyApps,
+      refusal: () => memoryRefusal(this.#nodeId, describeFill(this.#fill), { level, heavyApps }),
+    };
   }
 
   /** True while records that can wait must do so, until the pending ones have been measured. */
@@ -143,9 +155,10 @@ export class MemoryWatch implements StateAdmission {
     return this.#level !== MemoryLevel.ENOUGH;
   }
 
-  /** Call this before the drivers start. */
+  /** Call this before the drivers start, and when one was replaced. */
   watch(drivers: readonly ShardDriver[]): void {
     this.#drivers = drivers;
+    this.#progress = undefined;
   }
 
   admit(shard: number, records: readonly TypedRecord[]): void {
@@ -171,9 +184,11 @@ export class MemoryWatch implements StateAdmission {
 
   /** Call this with the records of each batch that a shard has replayed. */
   replayed(records: readonly TypedRecord[]): void {
+    const isShort = this.#fill.share >= shortShare;
     let bytes = 0;
     for (const record of records) {
       bytes += growthBytes(record);
+      if (isShort && mayFreeMuch(record.type)) this.#hasFreed = true;
       if (record.type === taskd.RecordType.JOB_PUT || record.type === taskd.RecordType.JOB_STAGED)
         this.#copiedBytes += record.value?.length ?? 0;
     }
@@ -247,8 +262,8 @@ export class MemoryWatch implements StateAdmission {
     const garbageShare = this.#isLow && !this.#isLoading ? 0.3 : 0.15;
     const step = this.#grownBytes >= stepShare * budgetBytes && !this.#isLoading ? stepShare : garbageShare;
     if (share >= Math.max(lowShare, this.#fill.share + step)) return true;
-    // Other collections take at most 5 % of the time, and much less while the number of runs stays the same.
-    const hasChanged = Math.abs(this.#runs() - runs) > runs / 50;
+    // Other collections take at most 5 % of the time, and much less while the state seems to stay the same.
+    const hasChanged = this.#hasFreed || Math.abs(this.#runs() - runs) > runs / 50;
     return nowMs - atMs >= Math.max(1_000, 20 * tookMs) * (hasChanged ? 1 : 10);
   }
 
@@ -265,6 +280,7 @@ export class MemoryWatch implements StateAdmission {
     }
     this.#gauge.collect();
     this.#grownBytes = 0;
+    this.#hasFreed = this.#isWeighed = false;
     // A pause of the process must not delay the next collection for long.
     const tookMs = Math.min(clock.monotonicMs() - atMs, 2_000);
     this.#collected = { atMs, tookMs, runs: this.#runs(), backlog, unfinished, spareBytes };
@@ -283,6 +299,18 @@ export class MemoryWatch implements StateAdmission {
     this.#runtime.process.halt('failed');
   }
 
+  /** Chooses the heavy apps. While a shard loads, all count as heavy. Returns true if the choice has changed. */
+  #weighApps(): boolean {
+    const bytesByApp = new Map<number, number>();
+    this.#isWeighed = !this.#drivers.some(({ isLoading }) => isLoading);
+    if (this.#isWeighed && this.#isLow)
+      for (const { core } of this.#drivers) core.memory.addAppBytes(bytesByApp, this.#runtime.clock.wallMs());
+    const [before, heavy] = [this.#heavyApps, heavyAppsOf(bytesByApp, this.#level)];
+    if (before?.size === heavy?.size && [...(heavy ?? [])].every((appId) => before!.has(appId))) return false;
+    this.#heavyApps = heavy;
+    return true;
+  }
+
   #judge(): void {
     const { logger } = this.#runtime;
     const isExcused = this.#collected.backlog < backlogMin && this.#fill.share < fullShare;
@@ -290,12 +318,18 @@ export class MemoryWatch implements StateAdmission {
     const [wasFilling, wasLow, before] = [this.#isFilling, this.#isLow, this.#level];
     this.#isFilling = share >= fillingShare - (wasFilling ? hysteresis : 0);
     this.#level = levelShares.filter((from, i) => share >= from - (before > i ? hysteresis : 0)).length as MemoryLevel;
-    if (this.#isFilling === wasFilling && this.#level === before) return;
+    const haveAppsChanged = (this.#level !== before || (this.#isLow && !this.#isWeighed)) && this.#weighApps();
+    if (this.#isFilling === wasFilling && this.#level === before && !haveAppsChanged) return;
     const memory = describeFill(this.#fill);
     if (this.#isFilling && !wasFilling) logger.warn({ memory }, `memory is filling: ${memoryRemedy}`);
-    if (this.#level !== before) this.onLevel(this.#level, memory);
+    if (this.#level !== before || haveAppsChanged)
+      this.onChange({ level: this.#level, heavyApps: this.#heavyApps }, memory);
     if (this.#isLow === wasLow) return;
-    if (this.#isLow) logger.error({ memory }, 'memory is nearly full: new runs are refused, and jobs fire late');
+    if (this.#isLow)
+      logger.error(
+        { memory },
+        'memory is nearly full: new runs are refused, and jobs fire late, first in the apps that use most',
+      );
     else logger.info({ memory }, 'there is enough memory again: new runs are accepted');
   }
 }

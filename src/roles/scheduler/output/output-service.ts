@@ -25,6 +25,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import { type OutputPlan, outputCount } from '../core/runs/run-outputs.js';
 import { keyOf, type RunLogs } from '../history/run-logs.js';
+import { SharedRoom } from '../history/shared-room.js';
 import { forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';
 import { checkMayWork } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
@@ -61,7 +62,8 @@ export class OutputService {
   readonly #queries: QueryService;
   /** The runs whose values are being appended. Otherwise each repetition would queue them again while a disk is full. */
   readonly #storing = new Set<string>();
-  #storingBytes = 0;
+  /** For the values that are being appended. */
+  readonly #room: SharedRoom;
   /** The latest parts, oldest first, by run and index of their first value. */
   readonly #recent = new Map<string, RecentPart>();
   #recentBytes = 0;
@@ -70,6 +72,7 @@ export class OutputService {
 
   constructor(logs: RunLogs, apps: AppDirectory, queries: QueryService, server: MemoryLimited) {
     this.#server = server;
+    this.#room = new SharedRoom(poolBytes(server, 'output'));
     this.#logs = logs;
     this.#apps = apps;
     this.#queries = queries;
@@ -78,8 +81,11 @@ export class OutputService {
   store(driver: ShardDriver, request: taskd.StoreOutputRequest, call: StoreCall): void {
     const { core, shard } = driver;
     if (!core.isActive) throw driver.notOwner();
-    if (this.#storingBytes > poolBytes(this.#server, 'output')) throw busy('too much output is being stored', 200);
     const leases = request.leases as taskd.LeaseOutput[];
+    // A worker serves one app.
+    const ownAppId =
+      leases.reduce<number | undefined>((found, { run }) => found ?? core.views.appOf(run), undefined) ?? 0;
+    if (!this.#room.admits(ownAppId, 0)) throw busy('too much output is being stored', 200);
     const ids = new Set<string>();
     const plans = leases.map((lease): OutputPlan => {
       if (lease.token >= core.nextOffset) throw notReady(`the lease ${lease.token} is not known here yet`, 50);
@@ -101,7 +107,7 @@ export class OutputService {
       return;
     }
     for (const id of ids) this.#storing.add(id);
-    this.#append(driver, plans)
+    this.#append(driver, ownAppId, plans)
       .finally(() => {
         for (const id of ids) this.#storing.delete(id);
       })
@@ -110,16 +116,13 @@ export class OutputService {
   }
 
   /** Resolves with the offset of the last `RunOutput`. Encodes the parts at once: they point into a receive buffer. */
-  async #append(driver: ShardDriver, plans: readonly OutputPlan[]): Promise<number> {
+  async #append(driver: ShardDriver, appId: number, plans: readonly OutputPlan[]): Promise<number> {
     const parts = plans.flatMap(({ part, record }) => {
       if (part === undefined) return [];
       return { record: record!, run: record!.run, index: part.output!.index!, value: encoded(part) };
     });
     const bytes = parts.reduce((sum, { value }) => sum + value.length, 0);
-    this.#storingBytes += bytes;
-    const offsets = await this.#logs.append(driver, parts).finally(() => {
-      this.#storingBytes -= bytes;
-    });
+    const offsets = await this.#room.during(appId, bytes, this.#logs.append(driver, parts));
     for (const [i, { record, run, index, value }] of parts.entries()) {
       record.offset = offsets[i]!;
       this.#remember(recentKey(driver.shard, run, index), value, record.offset);

@@ -44,8 +44,14 @@ export function answerNamedArtifacts(
     const unread = drivers.find(({ isLoading }) => isLoading);
     if (unread !== undefined) throw notReady(`this scheduler is still reading the log of shard ${unread.shard}`, 100);
     const extraShards = queries.extraShards(request.appId);
-    const check = (): void => checkAwaited(call);
-    sourcesOf(shards, driver, request, check)
+    // A driver that replaces one of these would seem to have no calls while it loads.
+    const loaded = [...drivers];
+    const check = (): void => {
+      checkAwaited(call);
+      const stopped = loaded.find(({ state }) => state === 'stopped');
+      if (stopped !== undefined) throw notReady(`this scheduler has stopped reading shard ${stopped.shard}`, 100);
+    };
+    sourcesOf({ queries, cleaner: shards.cleaner, drivers: loaded }, driver, request, check)
       .then((sources) => namedIn(sources, inHistory, check))
       .then(
         (found) => {

@@ -160,7 +160,7 @@ export class Cleaner {
   readonly #jobs: Pick<ClusterJobs, 'isErased'>;
   readonly #pace: CleanerPace;
   readonly #progress = new PerEpoch<Progress>((driver) => this.#newProgress(driver));
-  readonly #failures = new Map<ShardDriver, Failures>();
+  readonly #failures = new WeakMap<ShardDriver, Failures>();
   /** The shards that are in a round or a trim. */
   readonly #busy = new Set<ShardDriver>();
   readonly #memory: Pick<MemoryWatch, 'copyRoomBytes'> | undefined;

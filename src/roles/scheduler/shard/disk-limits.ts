@@ -14,7 +14,7 @@ export class DiskLimits {
   readonly #logger: Logger;
   readonly #drivers: () => readonly ShardDriver[];
   /** The shards whose logs have no room for another report. */
-  readonly #stopped = new Set<ShardDriver>();
+  readonly #stopped = new Set<number>();
 
   constructor(logger: Logger, drivers: () => readonly ShardDriver[]) {
     this.#logger = logger;
@@ -30,12 +30,12 @@ export class DiskLimits {
     return this.#drivers().reduce((left, { core }) => left - core.views.leasesHeld, reports);
   }
 
-  #note(driver: ShardDriver, isStopped: boolean): void {
+  #note({ shard }: ShardDriver, isStopped: boolean): void {
     const stopped = this.#stopped;
     if (isStopped) {
       if (stopped.size === 0) this.#logger.error({}, "the broker's disk is full: no runs start until space is freed");
-      stopped.add(driver);
-    } else if (stopped.size > 0 && stopped.delete(driver) && stopped.size === 0) {
+      stopped.add(shard);
+    } else if (stopped.size > 0 && stopped.delete(shard) && stopped.size === 0) {
       this.#logger.info({}, "the broker's disk has room again: runs start");
     }
   }

@@ -6,7 +6,7 @@ import type { ShardDriver } from './shard-driver.js';
  */
 export class PerEpoch<T> {
   readonly #create: (driver: ShardDriver) => T;
-  readonly #latest = new Map<ShardDriver, { readonly epoch: number; readonly value: T }>();
+  readonly #latest = new WeakMap<ShardDriver, { readonly epoch: number; readonly value: T }>();
 
   constructor(create: (driver: ShardDriver) => T) {
     this.#create = create;

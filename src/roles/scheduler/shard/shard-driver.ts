@@ -122,7 +122,7 @@ export interface SchedulerProcess {
   /** Call this if a log was restored from an older copy and has lost records that were already read. */
   readonly logReplaced: () => void;
   /** Call this if another scheduler has trimmed records that this process has not read yet. */
-  readonly logTrimmed: () => void;
+  readonly logTrimmed: (shard: number) => void;
   /**
    * Call this if the broker can't find a shard's log. If the broker has switched to a different data folder, the
    * scheduler rebuilds its state. If the folder is unchanged, the scheduler calls the `onSameFolder` callback.
@@ -325,6 +325,11 @@ export class ShardDriver {
     this.#reports = [];
   }
 
+  /** If this process owns the shard, ends the epoch at once, and acquires the shard again. */
+  endEpoch(): void {
+    if (this.#state === 'active' || this.#state === 'acquiring') this.#reacquireIn(0);
+  }
+
   /** Releases the shard and ends its sessions. Resolves once the Release is on disk or the write has failed. */
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
@@ -459,7 +464,7 @@ export class ShardDriver {
         this.#subscription?.close();
         if (!isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE)) this.#damaged(error);
         else if (logStart <= this.core.nextOffset) this.#scheduler.logReplaced();
-        else if (this.core.nextOffset > 0) this.#scheduler.logTrimmed();
+        else if (this.core.nextOffset > 0) this.#scheduler.logTrimmed(this.shard);
         else void this.#load();
       },
     };
@@ -628,9 +633,13 @@ export class ShardDriver {
       this.#damage = error;
       this.#refusedEpoch = this.core.epoch;
     }
+    this.#reacquireIn(reacquireMs);
+  }
+
+  #reacquireIn(delayMs: number): void {
     this.core.abandon();
     this.#loseShard('reading');
-    this.#retry = this.#runtime.clock.timer(reacquireMs, () => {
+    this.#retry = this.#runtime.clock.timer(delayMs, () => {
       this.#retry = undefined;
       this.#subscription?.poke();
     });

@@ -43,7 +43,7 @@ export function answerAwaitSignal(
     if (appId !== undefined) queries.checkMayView(appId, call.peer);
     if (!wait || (isOpen && !mayWait)) call.reply({ run, isDuplicate, firstAt: receipt?.at ?? atLeast });
     else if (isOpen) awaitChange(queries, driver, receipt!.at, waitMs ?? waitMsMax, call, answer);
-    else if (receipt?.replyAt == null) throw noReply(driver, receipt);
+    else if (receipt?.replyAt == null) throw noReply(driver, receipt, appId);
     else {
       const head = { run: receipt.run, isDuplicate, app: apps.nameOf(receipt.appId) };
       readReply(driver, receipt.replyAt).then(
@@ -97,7 +97,15 @@ function rejected(id: string, { error }: taskd.Step.$Properties): TaskdError {
   return new TaskdError(ErrorCode.CONFLICT, `run ${id} has rejected the signal: ${errorLine(error ?? '')}`);
 }
 
-function noReply({ shard, core: { views } }: ShardDriver, receipt: Readonly<Receipt> | undefined): TaskdError {
+function noReply(
+  { shard, core: { views } }: ShardDriver,
+  receipt: Readonly<Receipt> | undefined,
+  appId: number | undefined,
+): TaskdError {
+  if (receipt === undefined && appId !== undefined && views.app(appId)?.isDeleted) {
+    const text = "the signal's app was removed, with its runs and their replies: submit a new run, and ask that one";
+    return new TaskdError(ErrorCode.CONFLICT, text);
+  }
   if (receipt === undefined) {
     const text =
       'the signal was accepted, but too long ago for its reply: a reply is kept for a day if the signal has an idempotency key';

@@ -10,7 +10,6 @@
 
 import { busy, ErrorCode, invalid, isTaskdError, notReady, type TaskdError } from '../../../base/errors.js';
 import { withCallerLabels } from '../../../model/labels.js';
-import { MemoryLevel } from '../../../model/state-growth.js';
 import { beginsWait } from '../../../model/step-kinds.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -181,7 +180,7 @@ export class StepStore {
   /** Returns undefined if there is memory for all steps. */
   #admit(appId: number, lease: taskd.LeaseSteps): Cut | undefined {
     const { pressure, mustWait } = this.#deps.memory ?? {};
-    const index = this.#core.admitSteps(appId, lease, pressure?.level ?? MemoryLevel.ENOUGH);
+    const index = this.#core.admitSteps(appId, lease, pressure);
     if (index < lease.steps.length) {
       return { index, refusal: { code: ErrorCode.STORAGE_FULL, message: pressure!.refusal().message } };
     }

@@ -3,7 +3,7 @@ import { authorHeaders } from '../../../../src/model/audit.js';
 import { replayRulesTeam } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import { SplitTable } from '../../../../src/roles/scheduler/apps/split-table.js';
-import { logEntries } from '../../../../src/roles/scheduler/audit/entry-log.js';
+import { logShardEntries } from '../../../../src/roles/scheduler/audit/entry-log.js';
 import { AuditTrail, bytesOf, trailBytesMax } from '../../../../src/roles/scheduler/core/audit/audit-trail.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
@@ -133,7 +133,7 @@ t.test('each entry is logged once, also if it was written while the shard had no
   const apps = { nameOf: () => 'app', withId: () => undefined, isCaughtUp: true, splits };
   const h = owned();
   const next = new ShardCore(h.nowMs, { planner: everyPlanner });
-  for (const core of [h.core, next]) logEntries(logger, apps, [core]);
+  for (const core of [h.core, next]) logShardEntries(logger, apps, 0, core);
   h.client(by('ann', encode.submit({ delayMs: 60_000 })));
   h.append([h.core.release()!], BatchClass.OWNER);
   h.client(by('bob', encode.pauseApp({})));

@@ -1,6 +1,6 @@
 /**
  * Holds accepted runs back while memory is low, because a run can take far more memory once it has started. The outcome
- * of a step is always stored, and no attempt is counted. Each processor is judged by itself.
+ * of a step is always stored, and no attempt is counted. Each processor is judged by itself, at the level of its app.
  *
  * - While no app can be created, a run that calls a new app is held, whatever the level.
  * - From LOW on, a processor whose started runs take much memory starts no more.
@@ -13,7 +13,7 @@
  */
 
 import { atOnce, eachOf, type Sliced } from '../../../../base/sliced.js';
-import { MemoryLevel } from '../../../../model/state-growth.js';
+import { type LowMemoryState, levelFor, MemoryLevel } from '../../../../model/state-growth.js';
 import { beginsWait } from '../../../../model/step-kinds.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
@@ -59,7 +59,7 @@ export class LowMemory {
   readonly #refused = new Set<number>();
   /** The ids of the runs that wait until apps can be created. */
   readonly #awaitingApp = new Set<number>();
-  #level: MemoryLevel = ENOUGH;
+  #memory: LowMemoryState | undefined;
   #countMs = Number.NEGATIVE_INFINITY;
   #counting: Sliced | undefined;
 
@@ -69,7 +69,7 @@ export class LowMemory {
   }
 
   get isEmpty(): boolean {
-    return this.#level === ENOUGH && this.#processors.size === 0 && this.#awaitingApp.size === 0;
+    return this.#memory === undefined && this.#processors.size === 0 && this.#awaitingApp.size === 0;
   }
 
   /** True if `review` must be called again at once. No run starts meanwhile, as if the count took a single turn. */
@@ -79,11 +79,12 @@ export class LowMemory {
 
   /** True if the queue's runs must not start. */
   covers(queue: ReadyQueue): boolean {
-    const bytesMax = this.#level === FULL ? fullStartedBytesMax : startedBytesMax;
-    if (this.#level === ENOUGH || queue.route?.steps !== undefined) return false;
+    const level = levelFor(this.#memory, queue.app.id);
+    const bytesMax = level === FULL ? fullStartedBytesMax : startedBytesMax;
+    if (level === ENOUGH || queue.route?.steps !== undefined) return false;
     if (this.isCounting) return true;
     // Each throttled key is a started run's too. Its processor isn't known, but the throttle ends by itself.
-    if (this.#level >= CRITICAL && (queue.app.throttles?.size ?? 0) >= throttlesMax) return true;
+    if (level >= CRITICAL && (queue.app.throttles?.size ?? 0) >= throttlesMax) return true;
     return (this.#find(queue)?.startedBytes ?? 0) >= bytesMax;
   }
 
@@ -121,9 +122,9 @@ export class LowMemory {
   }
 
   /** Returns how many of a lease's steps may be stored, from the first on. */
-  admitSteps(row: number, { sequence, steps }: taskd.LeaseSteps, level: MemoryLevel): number {
-    if (level === ENOUGH && this.#refused.size === 0) return steps.length;
-    this.#level = level;
+  admitSteps(row: number, { sequence, steps }: taskd.LeaseSteps, memory: LowMemoryState | undefined): number {
+    if (memory === undefined && this.#refused.size === 0) return steps.length;
+    this.#memory = memory;
     const journal = this.#state.journals.of(row);
     const repeated = Math.max(0, (journal?.stored?.length ?? 0) + 1 - sequence);
     const waits = steps.slice(repeated).filter(beginsWait).length;
@@ -164,13 +165,13 @@ export class LowMemory {
   /** Returns all held runs to their queues. */
   giveBack(): void {
     this.releaseForApps(true);
-    this.review(ENOUGH, 0);
+    this.review(undefined, 0);
   }
 
   /** Call this before granting leases. */
-  review(level: MemoryLevel, monoMs: number): void {
-    this.#level = level;
-    if (level === ENOUGH) {
+  review(memory: LowMemoryState | undefined, monoMs: number): void {
+    this.#memory = memory;
+    if (memory === undefined) {
       this.#counting = undefined;
       if (this.isEmpty) return;
       atOnce(this.#releasing());
@@ -208,7 +209,7 @@ export class LowMemory {
     yield* this.#releasing();
     yield* runs.eachRow((row) => {
       // Only a person removes dead letters, so they hold runs back as late as possible.
-      if (!runs.isLive(row) && !(this.#level === FULL && runs.isDeadLetter(row))) return;
+      if (!runs.isLive(row) && !(this.#memory?.level === FULL && runs.isDeadLetter(row))) return;
       if (runs.isLive(row) && relations.callers.has(row)) called.add(this.#of(row));
       const hasEntries = journals.hasEntries(row);
       // Holding starts back would hold this run too.
@@ -217,19 +218,20 @@ export class LowMemory {
       if (bytes > 0) this.#of(row).startedBytes += bytes;
     });
     // Callers can't end without their children, which may have the callers' own processor.
-    if (this.#level !== FULL) for (const processor of called) processor.startedBytes = 0;
+    if (this.#memory?.level !== FULL) for (const processor of called) processor.startedBytes = 0;
   }
 
   /** Returns true if the run may do what is stopped at the level `from`. Otherwise the run is held. */
   #judge(row: number, from: MemoryLevel): boolean {
-    const { runs, relations } = this.#state;
+    const { runs, queues, relations } = this.#state;
+    const level = levelFor(this.#memory, queues.of(row).app.id);
     const { held, leaders } = this.#of(row);
     const run = runs.id.get(row);
     const depthOf = (id: number): number => relations.callers.get(runs.find(id))?.depth ?? 0;
-    const isFree = this.#level < from || runs.compensates(row);
-    if (this.#level > from && leaders.includes(run)) leaders.splice(leaders.indexOf(run), 1);
+    const isFree = level < from || runs.compensates(row);
+    if (level > from && leaders.includes(run)) leaders.splice(leaders.indexOf(run), 1);
     const mayLead = leaders.length === 0 || depthOf(run) > depthOf(leaders.at(-1)!);
-    if (!isFree && this.#level === from && mayLead) leaders.push(run);
+    if (!isFree && level === from && mayLead) leaders.push(run);
     if (isFree || leaders.includes(run)) held.delete(run);
     else held.set(run, from);
     return !held.has(run);

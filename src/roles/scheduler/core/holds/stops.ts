@@ -1,7 +1,6 @@
 /** The holds that stop runs for a while: an operator's pause, a service's "not now", and low memory. */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
-import { MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { wholeApp } from '../dispatch/pauses.js';
 import { heldBy } from '../dispatch/route.js';
@@ -57,7 +56,7 @@ export const memoryHold: Hold = {
   label: 'memory',
   stages: Stage.QUEUED,
   beforeLeases(_state, { lowMemory, decisions, monoMs }, shortage) {
-    lowMemory.review(shortage?.memory?.level ?? MemoryLevel.ENOUGH, monoMs);
+    lowMemory.review(shortage?.memory, monoMs);
     if (lowMemory.isCounting) decisions.leaveWork();
   },
   concerns: (_state, { lowMemory }) => !lowMemory.isEmpty,

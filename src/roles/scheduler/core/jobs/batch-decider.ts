@@ -1,6 +1,7 @@
 import { digestTextLength } from '../../../../base/digest.js';
 import { ErrorCode, invalid, TaskdError } from '../../../../base/errors.js';
 import { nameLengthMax } from '../../../../base/limits.js';
+import { levelFor, MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
@@ -42,7 +43,10 @@ export class BatchDecider {
       const { appId } = message;
       if (this.#pending.has(appId)) continue;
       const batch = message as Batch;
-      const isFull = memory !== undefined && batch.puts.some(({ name }) => !jobs.find(appId, name)?.isInForce);
+      const isFull =
+        memory !== undefined &&
+        levelFor(memory, appId) !== MemoryLevel.ENOUGH &&
+        batch.puts.some(({ name }) => !jobs.find(appId, name)?.isInForce);
       const refusal = isFull
         ? { code: ErrorCode.STORAGE_FULL, message: memory.refusal().message }
         : this.write(batch, { proposal, author });

@@ -31,8 +31,8 @@ export class HeldFires {
     this.#decisions = decisions;
   }
 
-  /** Writes the beginning or the end of a hold, if one is due. Returns true if jobs may fire now. */
-  mayFire(isLow: boolean, hasDueJobs: boolean, wallMs: number): boolean {
+  /** Writes the beginning or the end of a hold, if one is due. No job may fire until this returns true. */
+  record(isLow: boolean, hasDueJobs: boolean, wallMs: number): boolean {
     const { firesHeldUntilMs, ownership } = this.#state;
     if (this.#pendingMs !== undefined && this.#pendingMs !== firesHeldUntilMs) return false;
     const isOpen = firesHeldUntilMs === Number.POSITIVE_INFINITY;
@@ -41,7 +41,7 @@ export class HeldFires {
     else if (isOpen) untilMs = Math.ceil(wallMs);
     else if (hasDueJobs && this.#lowDisk.seenMs > firesHeldUntilMs) untilMs = this.#lowDisk.seenMs;
     this.#pendingMs = untilMs;
-    if (untilMs === undefined) return !isLow;
+    if (untilMs === undefined) return true;
     if (!isLow) this.#lowDisk.seenMs = 0;
     const message = { epoch: ownership.epoch, untilMs: isLow ? null : untilMs };
     this.#decisions.add(taskd.RecordType.FIRES_HELD, taskd.FiresHeld.encode(message).finish());

@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError } from '../../../../base/errors.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { levelFor, MemoryLevel } from '../../../../model/state-growth.js';
 import { FieldWriter, fieldBytesMax } from '../../../../net/wire/fields.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
@@ -60,6 +61,9 @@ export class JobDecider {
   readonly #stranded: StrandedRuns;
   /** Jobs whose planned fire is due. */
   readonly #dueJobs: Set<number> = new Set<number>();
+  /** Set while only these apps' fires are held back. Their due jobs then wait in `#heldJobs`, so that no round visits them. */
+  #heldApps: ReadonlySet<number> | undefined;
+  readonly #heldJobs = new Set<number>();
   /**
    * Jobs that are catching up on missed fires. If such a job has too many runs (see `overlaps`), its fire is delayed
    * instead of skipped. A job leaves this set when a fire is on time and the job has no active run.
@@ -88,12 +92,21 @@ export class JobDecider {
     this.#plan(shortage?.memory);
     this.#replan();
     this.#correctPlans();
-    if (this.#held.mayFire(shortage !== undefined, this.#dueJobs.size > 0, wallMs)) {
+    this.#holdOnly(shortage?.isDiskLow ? undefined : shortage?.memory?.heavyApps);
+    const isRecorded = this.#held.record(shortage !== undefined, this.#dueJobs.size > 0, wallMs);
+    if (isRecorded && (shortage === undefined || this.#heldApps !== undefined)) {
       this.#fire();
       this.#fireDownstream();
     }
     this.#stranded.decide(monoMs);
     if (this.#review.hasMore) this.#decisions.leaveWork();
+  }
+
+  #holdOnly(apps: ReadonlySet<number> | undefined): void {
+    if (apps === this.#heldApps) return;
+    this.#heldApps = apps;
+    for (const index of this.#heldJobs) this.#dueJobs.add(index);
+    this.#heldJobs.clear();
   }
 
   activate(): Sliced {
@@ -133,7 +146,7 @@ export class JobDecider {
         continue;
       }
       // Programs put their jobs again when they start, so a change is accepted.
-      if (memory !== undefined && !job.isInForce) {
+      if (memory !== undefined && !job.isInForce && levelFor(memory, job.appId) !== MemoryLevel.ENOUGH) {
         const refusal = { ...about, code: ErrorCode.STORAGE_FULL, message: memory.refusal().message };
         this.#add(job, RecordType.JOB_REFUSED, taskd.JobRefused.encode(refusal));
         continue;
@@ -196,6 +209,10 @@ export class JobDecider {
       }
       if (this.#decisions.isUnsettled(job)) continue;
       this.#dueJobs.delete(index);
+      if (this.#heldApps?.has(job.appId)) {
+        this.#heldJobs.add(index);
+        continue;
+      }
       const wasHeld = this.#held.wasHeld(job);
       const isCatchingUp = (wasHeld || job.policy.missed === Missed.MISSED_ALL) && this.#isCatchingUp(job);
       if (isCatchingUp && overlaps(this.#state, job)) {
@@ -222,7 +239,7 @@ export class JobDecider {
     const { woken, blocked } = this.#state.jobs;
     for (const job of woken) {
       if (this.#decisions.room <= 0) return;
-      if (this.#decisions.isUnsettled(job)) continue;
+      if (this.#decisions.isUnsettled(job) || this.#heldApps?.has(job.appId)) continue;
       // If the overlap rule allows no further run now, delay the fire. The upstream jobs might never succeed again, so a
       // skipped fire could leave their latest results unprocessed. Skip it only if the job has OVERLAP_SKIP.
       const isFull = overlaps(this.#state, job) || isSkippedForSubmitted(this.#state, job);

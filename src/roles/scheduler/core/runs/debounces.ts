@@ -16,7 +16,7 @@ import { flatText } from '../../../../base/flat-text.js';
 import { LargeMap } from '../../../../base/large-map.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Journals } from '../steps/journals.js';
-import { Duplicates } from './idempotency-keys.js';
+import { Duplicates } from './duplicates.js';
 import type { RunTable } from './run-table.js';
 
 /** An unfinished run or a dead letter that has a debounce key. */

@@ -13,11 +13,6 @@ import type { RunTable } from './run-table.js';
  * exceed this limit, so another limit would change the meaning of old logs.
  */
 export const idempotencyKeysMax = 2_000_000;
-/**
- * Minimum number of recent duplicates that `Duplicates` remembers. A client whose request was a duplicate uses them to
- * look up the original run.
- */
-const duplicatesMin = 200_000;
 /** Number of keys in one message of a checkpoint. */
 const savedKeysMax = 2_048;
 /** The scope of the processors' names. The scopes of apps count up from 0. */
@@ -471,44 +466,4 @@ function savedProcessors({ table, processor }: FrozenStore, slots: number[]): ta
   });
   const processors = [...positions.keys()].slice(1).map((name) => table.text(name));
   return processors.length === 0 ? {} : { processors, processorNumbers: packNumbers(numbers) };
-}
-
-/**
- * Maps the offset of each recent duplicate record to the id of the original run. A *duplicate* is a request that
- * created no run, because an equivalent run exists. Either that run has the same idempotency key, or the request is a
- * backfill of that run's fire.
- */
-export class Duplicates {
-  #newer = new Map<number, number>();
-  #older = new Map<number, number>();
-  readonly #sizeMin: number;
-
-  constructor(sizeMin: number = duplicatesMin) {
-    this.#sizeMin = sizeMin;
-  }
-
-  add(offset: number, run: number): void {
-    if (this.#newer.set(offset, run).size < this.#sizeMin) return;
-    this.#older = this.#newer;
-    this.#newer = new Map();
-  }
-
-  find(offset: number): number | undefined {
-    return this.#newer.get(offset) ?? this.#older.get(offset);
-  }
-
-  /** Two lists of numbers: the offsets and their runs, oldest first. */
-  packed(): [offsets: Uint8Array, runs: Uint8Array] {
-    const entries = [...this.#older, ...this.#newer];
-    return [packNumbers(entries.map(([offset]) => offset)), packNumbers(entries.map(([, run]) => run))];
-  }
-
-  saved(): Uint8Array[][] {
-    return this.#older.size + this.#newer.size === 0 ? [] : [this.packed()];
-  }
-
-  restore(packed: readonly Uint8Array[]): void {
-    const [offsets, runs] = packed.map(unpackNumbers);
-    for (const [i, offset] of offsets!.entries()) this.add(offset, runs![i]!);
-  }
 }

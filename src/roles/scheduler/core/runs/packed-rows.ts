@@ -130,6 +130,10 @@ export class PackedRows<T extends View, View = Readonly<T>> {
     return this.#packed.memoryBytesOf(row);
   }
 
+  get unpacked(): ReadonlyMap<number, View> {
+    return this.#unpacked;
+  }
+
   packUnused(): void {
     if (this.#recent.length < recentRowsMax + packedTogether) return;
     for (const row of this.#recent.splice(0, this.#recent.length - recentRowsMax)) {

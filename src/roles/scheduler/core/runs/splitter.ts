@@ -1,6 +1,6 @@
 import { itemsWaitMs } from '../../../../model/policy-rules.js';
 import { replayRulesDefaults } from '../../../../model/replay-rules.js';
-import { MemoryLevel } from '../../../../model/state-growth.js';
+import { levelFor, MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
@@ -64,8 +64,8 @@ export class Splitter {
         relations.undecided.delete(row);
       } else if (isDue && onlyJoins) continue;
       else if (isDue && group === undefined) {
-        const hasWork =
-          shortage?.memory !== undefined && queues.of(row).size >= readyMax && !runs.policyOf(row)!.broadcast;
+        const isLow = levelFor(shortage?.memory, queues.of(row).app.id) !== MemoryLevel.ENOUGH;
+        const hasWork = isLow && queues.of(row).size >= readyMax && !runs.policyOf(row)!.broadcast;
         if (unborn < unbornMax && !hasWork) unborn += this.#split(row, monoMs);
       } else if (isDue && group !== undefined && group.unborn.size > 0 && !group.isCancelled) {
         let left = Math.min(group.unborn.size, decisions.room);

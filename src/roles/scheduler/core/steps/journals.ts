@@ -100,6 +100,11 @@ export class Journals {
     return this.#byRow.packedBytesOf(row) || (this.of(row)?.memoryBytes ?? 0);
   }
 
+  /** The journals on the heap, by row. All large ones are among them. */
+  get unpacked(): ReadonlyMap<number, ReadonlyJournal> {
+    return this.#byRow.unpacked;
+  }
+
   /** See `Journal.addRecords`. */
   addRecords(row: number, offsets: { push(offset: number): void }): void {
     addRecordsOf(this.#byRow.packedOf(row) ?? this.of(row), offsets);

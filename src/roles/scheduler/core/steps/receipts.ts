@@ -6,7 +6,8 @@
  */
 import { LargeMap } from '../../../../base/large-map.js';
 import type { NumberList } from '../../../../base/number-list.js';
-import { eachOf, type Sliced } from '../../../../base/sliced.js';
+import { eachOf, isBreak, type Sliced } from '../../../../base/sliced.js';
+import { replayRulesDefaults } from '../../../../model/replay-rules.js';
 import { signalKeyMs } from '../../../../model/steps.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Section } from '../checkpoints/section.js';
@@ -45,11 +46,24 @@ class Queue {
     this.#items.push(receipt);
   }
 
+  hasDue(nowMs: number): boolean {
+    return this.#first < this.#items.length && this.#items[this.#first]!.checkMs <= nowMs;
+  }
+
   takeDue(nowMs: number): Receipt | undefined {
+    if (!this.hasDue(nowMs)) return undefined;
     const receipt = this.#items[this.#first];
-    if (receipt === undefined || receipt.checkMs > nowMs) return undefined;
     if (++this.#first * 2 >= this.#items.length) [this.#items, this.#first] = [this.#items.slice(this.#first), 0];
     return receipt;
+  }
+
+  /** Removes the receipts for which `isRemoved` returns true. */
+  *remove(isRemoved: (receipt: Receipt) => boolean): Sliced {
+    const kept: Receipt[] = [];
+    yield* eachOf(this, (receipt) => {
+      if (!isRemoved(receipt)) kept.push(receipt);
+    });
+    [this.#items, this.#first] = [kept, 0];
   }
 
   *[Symbol.iterator](): Generator<Receipt> {
@@ -60,6 +74,7 @@ class Queue {
 interface State {
   readonly runs: RunTable;
   readonly journals: Journals;
+  readonly rules: number;
 }
 
 export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
@@ -71,6 +86,7 @@ export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
   readonly #keyed = new Queue();
   readonly #others = new Queue();
   readonly #watched = new Set<number>();
+  readonly #countByApp = new Map<number, number>();
 
   constructor(state: State) {
     this.#state = state;
@@ -78,6 +94,10 @@ export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
 
   get size(): number {
     return this.#byOffset.size;
+  }
+
+  countOf(appId: number): number {
+    return this.#countByApp.get(appId) ?? 0;
   }
 
   of(at: number): Receipt | undefined {
@@ -131,11 +151,22 @@ export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
   sweep(nowMs: number, countMax: number): void {
     for (const queue of [this.#keyed, this.#others]) {
       for (let i = 0, receipt: Receipt | undefined; i < countMax && (receipt = queue.takeDue(nowMs)); i++) {
-        if (this.#byHash.get(receipt.hash) === receipt) this.#byHash.delete(receipt.hash);
+        this.#freeKey(receipt);
         const isOpen = receipt.isAsked && this.isOpen(receipt);
-        if (!receipt.isAsked || (receipt.isExpiring && !isOpen)) this.#byOffset.delete(receipt.at);
+        if (!receipt.isAsked || (receipt.isExpiring && !isOpen)) this.#delete(receipt);
         else this.#others.push(Object.assign(receipt, { isExpiring: !isOpen, checkMs: nowMs + askedMs }));
       }
+    }
+  }
+
+  hasDue(nowMs: number): boolean {
+    return this.#keyed.hasDue(nowMs) || this.#others.hasDue(nowMs);
+  }
+
+  *sweepAll(nowMs: number): Sliced {
+    for (let i = 0; this.hasDue(nowMs); i++) {
+      this.sweep(nowMs, 1);
+      if (isBreak(i)) yield;
     }
   }
 
@@ -148,10 +179,18 @@ export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
     });
   }
 
-  freeKeys(appId: number): Sliced {
-    return eachOf(this.#keyed, (receipt) => {
-      if (receipt.appId === appId && this.#byHash.get(receipt.hash) === receipt) this.#byHash.delete(receipt.hash);
-    });
+  /** Frees the app's keys. From `replayRulesDefaults` on, its receipts go too. */
+  *appDeleted(appId: number): Sliced {
+    if (this.countOf(appId) === 0) return;
+    const isRemoved = (receipt: Receipt): boolean => {
+      if (receipt.appId !== appId) return false;
+      this.#freeKey(receipt);
+      if (this.#state.rules < replayRulesDefaults) return false;
+      this.#delete(receipt);
+      this.update(receipt.at, {});
+      return true;
+    };
+    for (const queue of [this.#keyed, this.#others]) yield* queue.remove(isRemoved);
   }
 
   /** A receipt that no longer holds its key is saved without a hash. `untilMs` says in which queue it is. */
@@ -189,5 +228,16 @@ export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
     this.#byOffset.set(receipt.at, receipt);
     if (receipt.hash !== '') this.#byHash.set(receipt.hash, receipt);
     queue.push(receipt);
+    this.#countByApp.set(receipt.appId, this.countOf(receipt.appId) + 1);
+  }
+
+  #freeKey(receipt: Receipt): void {
+    if (this.#byHash.get(receipt.hash) === receipt) this.#byHash.delete(receipt.hash);
+  }
+
+  #delete({ at, appId }: Receipt): void {
+    this.#byOffset.delete(at);
+    if (this.countOf(appId) === 1) this.#countByApp.delete(appId);
+    else this.#countByApp.set(appId, this.countOf(appId) - 1);
   }
 }

@@ -1,15 +1,18 @@
 import { SetMap } from '../../../../base/set-map.js';
-import type { taskd } from '../../../../net/wire/generated/messages.js';
+import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Session, SessionInfo } from '../dispatch/session.js';
 import type { BatchDecider } from '../jobs/batch-decider.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
 import { Elections } from './elections.js';
+import type { Offered } from './ranks.js';
 import { SetOffice } from './set-office.js';
 import { type HomeTasks, TaskCopies } from './task-copies.js';
 import { TaskOffice } from './task-office.js';
 import { TaskSchedules } from './task-schedules.js';
 import { WorkerSignals } from './worker-signals.js';
+
+type Tasks = NonNullable<SessionInfo['tasks']>;
 
 /** The owner's part in what workers declare. It passes each event to the elections, to the schedules, and to the copies of split apps. */
 export class Declarations {
@@ -19,6 +22,8 @@ export class Declarations {
   readonly #tasks: Elections<taskd.TaskDeclaration>;
   readonly #copies: TaskCopies;
   readonly #signals: WorkerSignals;
+  /** The latest worker's list of tasks that begins with this one. */
+  readonly #lists = new WeakMap<Offered<taskd.TaskDeclaration>, Tasks>();
 
   constructor(state: ShardState, owner: Owner, homeTasks: HomeTasks, batches: BatchDecider) {
     this.#state = state;
@@ -41,6 +46,33 @@ export class Declarations {
   check(info: SessionInfo): void {
     if (info.jobSet === undefined) this.schedules.check(info);
     else this.sets.check(info.appId, info.jobSet);
+  }
+
+  /** Replaces what the worker declares by the equal objects of other workers, so that a fleet keeps them once. */
+  shared(info: SessionInfo): SessionInfo {
+    const { appId, tasks, jobSet } = info;
+    if (tasks === undefined && jobSet === undefined) return info;
+    return {
+      ...info,
+      tasks: tasks && this.#sharedTasks(appId, tasks),
+      jobSet: jobSet && this.sets.shared(appId, jobSet),
+    };
+  }
+
+  #sharedTasks(appId: number, tasks: Tasks): Tasks {
+    const offers = Array.from(tasks, ([name, own]) => {
+      const shared = this.#tasks.shared(appId, name, own);
+      const { job, argumentsDigest } = own.declaration;
+      if (argumentsDigest.length === 0) return shared;
+      // The hash ignores encrypted arguments, but this worker's may have a newer key.
+      return { ...shared, declaration: new taskd.TaskDeclaration({ ...shared.declaration, job: job ?? null }) };
+    });
+    const known = this.#lists.get(offers[0]!);
+    if (known?.size === offers.length && offers.every((each) => known.get(each.declaration.name) === each))
+      return known;
+    const list = new Map(offers.map((each) => [each.declaration.name, each]));
+    this.#lists.set(offers[0]!, list);
+    return list;
   }
 
   joined(session: Session): void {

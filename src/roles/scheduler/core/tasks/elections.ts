@@ -91,6 +91,11 @@ export class Elections<Declaration> {
     this.#changed.add(appId);
   }
 
+  /** The equal declaration that another worker has brought, if there is one. Otherwise `offered`. */
+  shared(appId: number, name: string, offered: Offered<Declaration>): Offered<Declaration> {
+    return this.#seats.get(appId)?.get(name)?.candidates.get(offered.hash)?.offered ?? offered;
+  }
+
   joined(session: Session): void {
     const offers = this.#office.offersOf(session);
     if (offers === undefined) return;

@@ -32,7 +32,7 @@ export function offeredTasks({ appId, tasks, processors }: taskd.AttachRequest, 
     if (problem !== '') throw invalid(`task "${name}": ${problem}`);
     const hash = hashOf(declaration);
     const known = table.find(appId, name);
-    // Thousands of workers then share one object. But the stored declaration lacks the arguments of its job.
+    // The workers then share it with the state. But the stored declaration lacks the arguments of its job.
     const isShared = known?.newest === hash && !declaration.job?.arguments?.length;
     offers.set(name, { hash, declaration: (isShared && known.current) || declaration });
   }

@@ -64,6 +64,11 @@ export class SetOffice implements Office<taskd.JobSet> {
     if (verdict instanceof TaskdError) throw verdict;
   }
 
+  /** See `Elections.shared`. Each worker stays the author of its own. */
+  shared(appId: number, offered: OfferedSet): OfferedSet {
+    return { ...offered, declaration: this.#elections.shared(appId, offered.declaration.name, offered).declaration };
+  }
+
   joined(session: Session): void {
     const { appId, jobSet, isStarting } = session.info;
     this.#elections.joined(session);

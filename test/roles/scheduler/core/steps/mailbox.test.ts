@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../../../src/base/errors.js';
-import { replayRulesTasks } from '../../../../../src/model/replay-rules.js';
+import { replayRulesDefaults, replayRulesTasks } from '../../../../../src/model/replay-rules.js';
 import { signalKeyMs, statusBytesMax } from '../../../../../src/model/steps.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
@@ -295,4 +295,18 @@ t.test('bad input is refused, and names its remedy', async (t) => {
   const lease = h.begin();
   const status = result('status', { isStatus: true, value: new Uint8Array(statusBytesMax + 1) });
   t.match(h.store(lease, [status]), { code: ErrorCode.TOO_LARGE, message: /status can have at most 65536 bytes/ });
+});
+
+t.test("a removed app's receipts go, except under earlier rules", async (t) => {
+  for (const rules of [undefined, replayRulesDefaults - 1]) {
+    const h = Mailbox.open(rules);
+    const { run } = h.begin();
+    const sent = [h.send('a', { run, idempotencyKey: 'once' }), h.send('b', { run, wantsReply: true })];
+    const other = h.start('a', { appId: appId + 1, idempotencyKey: 'once' });
+    h.client({ type: RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId }).finish() });
+    for (const { views } of [h.core, h.replica()]) {
+      const kept = [...sent, other].map((at) => views.signal(at)!.receipt !== undefined);
+      t.same(kept, [rules !== undefined, rules !== undefined, true], `rules ${rules}`);
+    }
+  }
 });
