@@ -218,7 +218,7 @@ async function share(server: LimitedServer, neighbour: (scene: Scene) => Promise
         await workers.at(-1)!.start();
       },
       fallsBelow: (most) =>
-        until(`the use was below ${most}`, async () => server.hasDied || (await usedShare()) < most),
+        until(`the use was below ${most}`, async () => server.hasDied || (await usedShare()) < most, waitMsMax),
     });
     await client.runs.submit('shop', reminder);
     say(`the small app can submit (${await server.figures()})`);
