@@ -182,8 +182,8 @@ export interface Scene {
 /** Sends 2,500 signals to a new flow of the app, and cancels it. */
 async function signalFlow({ runs }: TaskdClient, app: string, hasKeys: boolean): Promise<void> {
   const { id } = await runs.submit(app, { processor: 'p' });
-  await times(2_500, () => runs.signal(id, 'event', 1, hasKeys ? { idempotencyKey: unique() } : {}));
-  await runs.cancel(id);
+  const send = () => runs.signal(id, 'event', 1, hasKeys ? { idempotencyKey: unique() } : {});
+  await times(2_500, send).finally(() => runs.cancel(id));
 }
 
 /** The app `shop` has 2,000 waiting runs beside each of these, and must be able to submit more afterwards. */
@@ -194,7 +194,8 @@ export const neighbours: Record<string, (scene: Scene) => Promise<void>> = {
     await fallsBelow(0.85);
   },
   async 'cancelled-flows'({ client, fallsBelow }) {
-    for (let i = 0; i < 80; i++) await signalFlow(client, `hooks${i % 8}`, false);
+    // Ended flows stay until the history has them, so a fast sender is refused meanwhile.
+    for (let i = 0; i < 80; i++) await isRefused(signalFlow(client, `hooks${i % 8}`, false));
     await fallsBelow(0.9);
   },
   async 'equal-declarations'({ worker, fallsBelow }) {
