@@ -356,6 +356,7 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
     processor: 'absent',
     ...retry,
     ...settings,
+    switchedOff: ['idempotencyKey'],
     byHand: true,
   });
 }

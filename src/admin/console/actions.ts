@@ -202,7 +202,7 @@ export async function startRun({ id, app, job, processor, settings = {} }: Start
   // With the idempotency key, the submission would be a duplicate of the earlier run.
   const { idempotencyKey: _key, idempotencyMs: _keyMs, ...copied } = settings;
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
-  const switchedOff = id === undefined ? [] : ['idempotencyKey'];
+  const switchedOff = id === undefined ? undefined : ['idempotencyKey'];
   const body = job === null ? { processor, ...copied, switchedOff, byHand: true, ...given } : given;
   return (await send<{ id: string }>('POST', path, body)).id;
 }

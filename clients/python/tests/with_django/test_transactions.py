@@ -211,7 +211,7 @@ def test_an_enqueue_is_one_submit(client: taskd.Client, app: str) -> None:
 
 def test_the_idempotency_key_of_another_task_is_refused(client: taskd.Client) -> None:
     decline.using(idempotency_key="order-7").enqueue("first")
-    other, refusal = add.using(idempotency_key="order-7"), r"add was not enqueued, .*'order-7' belongs to .*decline"
+    other, refusal = add.using(idempotency_key="order-7"), r"add.? was not (enqueued|run), .*decline"
     with pytest.raises(taskd.InvalidRequest, match=refusal):
         other.enqueue(Decimal(1))
     with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match=refusal):
@@ -219,7 +219,7 @@ def test_the_idempotency_key_of_another_task_is_refused(client: taskd.Client) ->
     with transaction.atomic():
         decline.using(idempotency_key="order-8").enqueue("first")
         result: Any = add.using(idempotency_key="order-8").enqueue(Decimal(1))
-    assert re.search(refusal.replace("7", "8"), result.errors[0].traceback)
+    assert re.search(refusal, result.errors[0].traceback)
     with pytest.raises(TaskResultDoesNotExist):
         result.refresh()
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from .._client import Client
 from .._early_ids import early_id_of
-from .._errors import InvalidRequest, OutcomeUnknown, Unavailable
+from .._errors import Conflict, InvalidRequest, OutcomeUnknown, Unavailable
 from .._http import Request, path_of
 from .._own_duplicate import warn_of_own_duplicate
 from ._results import django_time, update
@@ -56,10 +56,10 @@ class Submitter:
             if error.code != "QUOTA":
                 self._gave_up_at = time.monotonic()
             raise
+        except Conflict as error:  # Like `key_is_taken`, which a transaction gets before its commit.
+            raise InvalidRequest(str(error)) from None
         self._gave_up_at, run_id = -math.inf, answer["id"]
         warn_of_own_duplicate(self._app, run_id)
-        if key not in (None, result.id) and (other := answer.get("processor")):
-            raise key_is_taken(result.task.module_path, key, run_id, other)
         # Only an earlier run comes with its labels, and it may have another early id, or none.
         if result.id != (early_id_of(answer) if "labels" in answer else early_id):
             update(result, id=run_id)
