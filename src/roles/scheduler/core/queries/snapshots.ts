@@ -113,8 +113,8 @@ export interface Verdict {
   /** The `ErrorCode` of a refusal, or 0. */
   readonly code: number;
   readonly message: string;
-  /** Set if `message` is the sentence of a reason. Checkpoints don't store it. */
-  readonly hint?: ReasonCode;
+  /** The reason whose sentence `message` is, or 'otherTask' for a signal's `keyConflict`. Checkpoints don't store it. */
+  readonly hint?: ReasonCode | 'otherTask';
   /** The dead conversation because of which a signal was refused. The core doesn't know its shard, so `message` lacks the id. */
   readonly deadLetter?: number;
 }

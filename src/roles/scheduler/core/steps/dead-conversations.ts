@@ -16,7 +16,7 @@ interface State {
 export interface SignalRefusal extends Refusal {
   /** See `Verdict.deadLetter`. */
   readonly deadLetter?: number;
-  readonly hint?: string;
+  readonly hint?: 'otherTask';
 }
 
 /** True if the run's idempotency key must stay listed after its period. Decodes no journal. `row` may be 0. */
