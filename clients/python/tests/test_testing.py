@@ -1,5 +1,6 @@
 import asyncio
 import contextlib
+import contextvars
 import functools
 import json
 import socket
@@ -283,3 +284,60 @@ def test_a_test_server_uses_threads_and_advances_by_seconds(monkeypatch: pytest.
             client.submit("shop", "note", hours, delay=timedelta(hours=hours))
         server.advance(7_200)
         assert seen == [1]
+
+
+def fan_out(count: int, child: Any, **options: Any) -> tuple[Any, int]:
+    """Returns the outcomes of `count` calls that begin together, and the number of executions."""
+    executions = []
+
+    async def flow(ctx: taskd.AsyncContext) -> list[Any]:
+        executions.append(ctx)
+        return await asyncio.gather(*(ctx.call(f"c{i}", "child", i) for i in range(count)), return_exceptions=True)
+
+    return run_processor(flow, children={"child": child}, **options), len(executions)
+
+
+def test_a_large_fan_out_needs_no_more_executions_than_a_small_one() -> None:
+    assert fan_out(10, lambda i: -i) == ([-i for i in range(10)], 11)
+    assert fan_out(60, lambda i: -i) == ([-i for i in range(60)], 12)
+
+
+def test_a_child_in_a_large_fan_out_belongs_to_the_test() -> None:
+    tenant = contextvars.ContextVar[str]("tenant")
+
+    async def flow(ctx: taskd.AsyncContext) -> list[Any]:
+        return await asyncio.gather(*(ctx.call(f"c{i}", "child", i) for i in range(20)), return_exceptions=True)
+
+    async def test() -> Any:
+        tenant.set("ann")
+        return await arun_processor(flow, children={"child": lambda _: tenant.get()})
+
+    assert asyncio.run(test()) == ["ann"] * 20
+
+    def child(number: int) -> None:
+        assert number != 5, "the mock objects"
+
+    with pytest.raises(AssertionError, match="the mock objects"):
+        fan_out(20, child)
+
+
+def test_many_open_waits_end_in_order_until_a_cancel_or_the_time_limit() -> None:
+    ended: list[int] = []
+    cancel = threading.Event()
+
+    async def flow(ctx: taskd.AsyncContext, cancelling: int) -> None:
+        async def branch(hours: int) -> None:
+            await ctx.sleep(f"sleep {hours}", timedelta(hours=hours))
+            await ctx.step(f"note {hours}", lambda key: ended.append(hours))
+            if hours == cancelling:
+                cancel.set()
+
+        await asyncio.gather(*map(branch, range(30, 0, -1)))
+
+    with pytest.raises(taskd.AttemptStopped):
+        run_processor(flow, 0, finish_within=timedelta(hours=5.5))
+    assert ended == [1, 2, 3, 4, 5]
+    ended.clear()
+    with pytest.raises(taskd.Cancelled):
+        run_processor(flow, 3, cancel=cancel)
+    assert ended == [1, 2, 3]

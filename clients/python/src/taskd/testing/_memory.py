@@ -11,7 +11,7 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping, Sequence
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from datetime import datetime, timezone
 from typing import Any, NamedTuple, cast
 
@@ -35,6 +35,8 @@ _WORK_MS_MAX = 3_000
 """How long the executions of one run stay, in real time, for work outside steps. With an endless task, each would."""
 _WORK_MS_MIN = 100
 """How long each stays after that."""
+_FEW_WAITS = 10
+"""With more open waits, the run leaves only once. An execution after each would cost the square of their number."""
 
 Children = Mapping[str, Callable[..., object]]
 child_runs: ContextVar[list[MemoryRun]] = ContextVar("taskd child runs")
@@ -69,6 +71,8 @@ class MemoryRun:
         self._now_ms, self._start_ms, self._finish_within_ms = 0.0, start_ms, finish_within_ms
         self._begin_journal()
         self._is_woken = False
+        self._test_context = copy_context()
+        self._test_failure: BaseException | None = None
         self.work_ms_left = _WORK_MS_MAX
         self.is_cancelled = self._is_overdue = self._has_restarted = False
         self.output, self.mailbox = MemoryOutput(), MemoryMailbox(signals)
@@ -86,6 +90,7 @@ class MemoryRun:
         self._refusal: Json | None = None
         self._entries = self._taken_entries = self._seen_entries = 0
         self._late_failures = 0
+        self._has_left_many_waits = False
 
     def taken(self) -> Json:
         self.output.leased()
@@ -247,14 +252,27 @@ class MemoryRun:
             stay_ms = max(self.work_ms_left, 2 * busy_ms + _WORK_MS_MIN) if body["mayBeAtWork"] else 0
         while known >= self._entries:
             if stay_ms <= 0:
-                return {"entries": known, "steps": [], "mustLeave": True}
-            if self._next_due_ms() <= self._now_ms and not self.must_stop:
+                if body["mayBeAtWork"] or not self._end_one_of_many_waits():
+                    return {"entries": known, "steps": [], "mustLeave": True}
+            elif self._next_due_ms() <= self._now_ms and not self.must_stop:
                 self._end_next_wait()
             else:
                 await asyncio.sleep(_TICK_MS / 1_000)
                 self._now_ms, stay_ms = self._now_ms + _TICK_MS, stay_ms - _TICK_MS
                 self.work_ms_left -= _TICK_MS * ("lingers" in body)
         return {"entries": self._entries, "steps": [each for each in self._steps.values() if each["index"] >= known]}
+
+    def _end_one_of_many_waits(self) -> bool:
+        """Does what `resume` would, while the execution stays. Returns False if the run must leave instead."""
+        self._has_left_many_waits &= len(self._waits) > _FEW_WAITS
+        is_disturbed = self.must_stop or self._is_woken or self._refusal or self._test_failure
+        if not self._has_left_many_waits or is_disturbed or self._next_due_ms() >= self._deadline_ms:
+            return False
+        try:
+            self._test_context.run(self._end_next_wait)
+        except BaseException as error:  # The flow must not be able to catch a failed assertion of a child.
+            self._test_failure = error
+        return self._test_failure is None
 
     def wake(self, busy_ms: int) -> None:
         self._late_failures += not busy_ms
@@ -263,6 +281,9 @@ class MemoryRun:
 
     def resume(self) -> None:
         """Applies the cancel, or else ends the wait that is due first, unless a branch has woken the run."""
+        if self._test_failure:
+            raise self._test_failure
+        self._has_left_many_waits = len(self._waits) > _FEW_WAITS
         if refusal := self._refusal:
             self._refusal = None
             return self._set_aside(refusal)
