@@ -4,6 +4,7 @@
  * library.
  */
 import { failureRoomBytes, headersMax, keyBytesMax, recordBytesMax } from '../../base/limits.js';
+import { lastAtMost } from '../../base/number-list.js';
 
 export interface RecordHeader {
   readonly name: string;
@@ -183,6 +184,23 @@ export function readRecords(
   if (!cursor.isAtEnd) throw new RecordError(`there are bytes after the last of ${count} records`);
 }
 
+/**
+ * Like `readRecords`, but decodes only the records at the sorted offsets `wanted`. Returns an array of `count` items, with
+ * holes for the others. It doesn't check those.
+ */
+export function pickRecords(body: Uint8Array, baseOffset: number, count: number, wanted: Float64Array): StoredRecord[] {
+  const cursor = new Cursor(body);
+  const records = new Array<StoredRecord>(count);
+  let index = 0;
+  for (let next = lastAtMost(wanted, baseOffset - 1) + 1; next < wanted.length; next++) {
+    const target = wanted[next]! - baseOffset;
+    if (target >= count) break;
+    for (; index < target; index++) cursor.skipRecord();
+    if (index === target) records[index++] = cursor.record(baseOffset + target);
+  }
+  return records;
+}
+
 class Cursor {
   readonly #bytes: Uint8Array;
   readonly #memory: ArrayBufferLike;
@@ -199,6 +217,10 @@ class Cursor {
 
   get isAtEnd(): boolean {
     return this.#at === this.#bytes.length;
+  }
+
+  skipRecord(): void {
+    this.#at = this.#end(this.#bytes.length);
   }
 
   record(offset: number): StoredRecord {

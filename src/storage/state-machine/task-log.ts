@@ -9,6 +9,8 @@ export interface CommittedBatch {
   readonly appendTimestampMs: number;
   readonly batchClass: BatchClass;
   readonly records: readonly StoredRecord[];
+  /** The average size of the batch's records. Set if `records` may have holes: see `LogReader.wanted`. */
+  readonly recordBytes?: number;
 }
 
 /** The part of `batch` that starts at `offset`; the whole batch if that starts later. */
@@ -27,6 +29,8 @@ export interface LogReader {
   readonly isSlow?: boolean;
   /** For a reader that may need only a few records: the size of its first read. Each later one is four times as large. */
   readonly firstBytes?: number | undefined;
+  /** For a reader that needs only these sorted offsets. A log may then leave holes in `records` for the others. */
+  readonly wanted?: Float64Array;
   batch(batch: CommittedBatch): void;
   /**
    * Optional: receives a client's batch before it is committed. Only a log in the same process calls this, and only if

@@ -21,6 +21,7 @@ import {
 } from '../../../storage/batch/header.js';
 import {
   type NewRecord,
+  pickRecords,
   RecordError,
   readRecords,
   recordProblem,
@@ -354,7 +355,7 @@ class TaskLogReader implements LogSubscription {
       }
       const seen = this.#offset;
       this.#offset = header.baseOffset + header.recordCount;
-      const batch = committedBatch(chunk, at);
+      const batch = committedBatch(chunk, at, this.#reader.wanted);
       if (batch !== undefined) this.#reader.batch(batchFrom(batch, seen));
       at += header.length;
     }
@@ -383,19 +384,24 @@ class TaskLogReader implements LogSubscription {
 }
 
 /** Decodes the batch at `at`. Returns undefined for a control batch. If the body does not parse, `records` is empty. */
-function committedBatch(chunk: Uint8Array, at: number): CommittedBatch | undefined {
+function committedBatch(chunk: Uint8Array, at: number, wanted?: Float64Array): CommittedBatch | undefined {
   const header = readHeader(chunk, at);
   if (typeof header === 'string' || isControl(header)) return undefined;
+  const { baseOffset, recordCount, appendTimestamp: appendTimestampMs } = header;
+  const batchClass = classOf(header);
   const records: StoredRecord[] = [];
   try {
     const body = new Uint8Array(chunk.buffer, chunk.byteOffset + at + headerBytes, header.length - headerBytes);
-    readRecords(body, header.baseOffset, header.recordCount, (record) => records.push(record));
+    if (wanted !== undefined) {
+      const picked = pickRecords(body, baseOffset, recordCount, wanted);
+      return { baseOffset, appendTimestampMs, batchClass, records: picked, recordBytes: body.length / recordCount };
+    }
+    readRecords(body, baseOffset, recordCount, (record) => records.push(record));
   } catch (error) {
     if (!(error instanceof RecordError)) throw error;
     records.length = 0;
   }
-  const { baseOffset, appendTimestamp } = header;
-  return { baseOffset, appendTimestampMs: appendTimestamp, batchClass: classOf(header), records };
+  return { baseOffset, appendTimestampMs, batchClass, records };
 }
 
 function bytesOf(pending: PendingAppend): number {

@@ -291,14 +291,14 @@ export class RecordReader {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closed();
       let next = 0;
-      /** Called when all offsets below `end` have been read. `isOver` is true if this pass can't continue. */
-      const passed = (end: number, records: readonly StoredRecord[], isOver: boolean, problem?: TaskdError): void => {
+      /** Called when all offsets below `end` have been read. Without a `batch`, this pass can't continue. */
+      const passed = (end: number, batch?: CommittedBatch, problem?: TaskdError): void => {
         let wantsMore = true;
         for (; wantsMore && next < targets.length && targets[next]! < end; next++) {
-          const index = targets[next]! - (end - records.length);
-          wantsMore = each(targets[next]!, index < 0 ? undefined : records[index]);
+          const index = batch === undefined ? -1 : targets[next]! - batch.baseOffset;
+          wantsMore = each(targets[next]!, index < 0 ? undefined : batch!.records[index]);
         }
-        if (wantsMore && !isOver && next < targets.length && isNear(targets[next]! - end, records)) return;
+        if (wantsMore && batch !== undefined && next < targets.length && isNear(targets[next]! - end, batch)) return;
         subscription.close();
         this.#passes.delete(subscription);
         resolve(problem);
@@ -306,15 +306,16 @@ export class RecordReader {
       const isShort = targets.length <= fewRecords || targets[fewRecords]! - targets[0]! > gapMax;
       const subscription = this.#log.read(targets[0]!, {
         firstBytes: isShort ? firstBytes : undefined,
-        batch: ({ baseOffset, records }) => passed(baseOffset + records.length, records, false),
+        wanted: targets,
+        batch: (batch) => passed(batch.baseOffset + batch.records.length, batch),
         // The pass has reached the end of the log, so records that weren't found don't exist.
-        caughtUp: () => passed(Number.POSITIVE_INFINITY, [], true),
+        caughtUp: () => passed(Number.POSITIVE_INFINITY),
         trouble: (error) => {
-          if (error.code === ErrorCode.STORAGE_FAILED) passed(targets[next]! + 1, [], true, error);
+          if (error.code === ErrorCode.STORAGE_FAILED) passed(targets[next]! + 1, undefined, error);
         },
         lost: (logStart, error) => {
           this.#logStart = Math.max(this.#logStart, logStart);
-          passed(Math.max(logStart, targets[next]! + 1), [], true, error);
+          passed(Math.max(logStart, targets[next]! + 1), undefined, error);
         },
       });
       this.#passes.set(subscription, reject);
@@ -323,13 +324,12 @@ export class RecordReader {
 }
 
 /**
- * True if reading through `gap` unwanted records is cheaper than starting a new pass. `last` holds the records of the
- * most recently read batch, from which the size of the unwanted records is estimated.
+ * True if reading through `gap` unwanted records is cheaper than starting a new pass. Their size is estimated from the
+ * most recently read batch.
  */
-function isNear(gap: number, last: readonly StoredRecord[]): boolean {
-  let bytes = 0;
-  for (const { value } of last) bytes += value?.length ?? 0;
-  return gap <= gapMax && gap * bytes <= gapBytesMax * last.length;
+function isNear(gap: number, { records, recordBytes }: CommittedBatch): boolean {
+  recordBytes ??= records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0) / (records.length || 1);
+  return gap <= gapMax && gap * recordBytes <= gapBytesMax;
 }
 
 /** The record itself would keep the whole buffer of its pass in memory. */
