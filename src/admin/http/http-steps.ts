@@ -49,6 +49,9 @@ export interface StepRequest {
   readonly number: number;
 }
 
+/** Stores what the requests ask for in one write. If it is repeated, it stores nothing twice. */
+type Write = (requests: readonly StepRequest[]) => Promise<void>;
+
 interface Addition {
   readonly requests: readonly StepRequest[];
   resolve(): void;
@@ -122,6 +125,8 @@ export class HttpSteps {
   readonly #open = new Map<string, Step>();
   /** Those that wait for the next write. */
   readonly #additions: Addition[] = [];
+  /** The same for the cancels of open parts. */
+  readonly #cancels: Addition[] = [];
   /** The names that this execution has used. */
   readonly #used = new Set<string>();
   /** The steps that were waiting when the worker last heard of them. */
@@ -343,27 +348,45 @@ export class HttpSteps {
    */
   addTogether(requests: readonly StepRequest[]): Promise<void> {
     for (const { step } of requests) this.asked(step.name);
+    return this.#share(this.#additions, requests, (all) => this.#add(all));
+  }
+
+  #share(queue: Addition[], requests: readonly StepRequest[], write: Write): Promise<void> {
     return new Promise((resolve, reject) => {
-      if (this.#additions.push({ requests, resolve, reject }) > 1) return;
-      void this.#mutex.run(() => this.#addAll(this.#additions.splice(0)));
+      if (queue.push({ requests, resolve, reject }) > 1) return;
+      void this.#mutex.run(() => this.#addAll(queue.splice(0), write));
     });
   }
 
   /** The code cancels a step, call or wait. Unless that is open or has ended, `step` completes its entry. */
-  cancel({ kind, step }: StepRequest): Promise<void> {
+  cancel(request: StepRequest): Promise<void> {
+    const { kind, step } = request;
+    const { name } = step;
+    // Any other cancel must not overtake an earlier request that stores its part.
+    if (kind !== 'step' && this.#open.has(name))
+      return this.#share(this.#cancels, [request], (all) => this.#cancelOpen(all));
     return this.#mutex.run(async () => {
-      const { name } = step;
+      if (this.#open.has(name)) return this.#cancelOpen([request]);
       this.#checkKind(name, kind);
       if ((this.find(name)?.step.state ?? 'waiting') !== 'waiting') return;
-      const cancels = this.#open.has(name) ? this.#byName.get(name)!.at(-1)!.id : undefined;
-      if (cancels === undefined) {
-        const entry = { ...this.#marks.completed({ ...step, ...ownCancel }), name };
-        this.#past?.storing(entry);
-        await this.#store(entry);
-        this.#used.add(name);
-      } else if (kind !== 'call' || !this.#cancelled.has(cancels))
-        await this.#store({ kind: StepKind.STEP_KIND_CANCEL, name, cancels });
+      const entry = { ...this.#marks.completed({ ...step, ...ownCancel }), name };
+      this.#past?.storing(entry);
+      await this.#store(entry);
+      this.#used.add(name);
     });
+  }
+
+  /** Skips the parts that have ended meanwhile. */
+  async #cancelOpen(requests: readonly StepRequest[]): Promise<void> {
+    const entries = new Map<string, Step>();
+    for (const { kind, step } of requests) {
+      const { name } = step;
+      this.#checkKind(name, kind);
+      const cancels = this.#byName.get(name)!.at(-1)!.id;
+      if (this.#open.has(name) && (kind !== 'call' || !this.#cancelled.has(cancels)))
+        entries.set(name, { kind: StepKind.STEP_KIND_CANCEL, name, cancels });
+    }
+    await this.#store(...entries.values());
   }
 
   /** The worker refuses the signal that has ended this wait. Resolves with false if its code must get an error instead. */
@@ -375,17 +398,17 @@ export class HttpSteps {
     return true;
   }
 
-  async #addAll(additions: readonly Addition[]): Promise<void> {
+  async #addAll(additions: readonly Addition[], write: Write): Promise<void> {
     try {
-      await this.#add(additions.flatMap(({ requests }) => requests));
+      await write(additions.flatMap(({ requests }) => requests));
       for (const { resolve } of additions) resolve();
     } catch (error) {
       // Halving finds the one that is at fault. What was stored meanwhile is not stored again.
       if (additions.length === 1 || isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.NOT_READY)) {
         for (const { reject } of additions) reject(error);
       } else {
-        await this.#addAll(additions.slice(0, additions.length >> 1));
-        await this.#addAll(additions.slice(additions.length >> 1));
+        await this.#addAll(additions.slice(0, additions.length >> 1), write);
+        await this.#addAll(additions.slice(additions.length >> 1), write);
       }
     }
   }

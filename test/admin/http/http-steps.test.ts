@@ -154,3 +154,33 @@ t.test('an execution ends what an interrupted one has left open from before the 
   await stepsOf(journal, undefined, true).load();
   t.match(journal.slice(6), [cancel('second', 2), cancel('pay', 3)]);
 });
+
+t.test('cancels of open parts share a write, and each is stored once', async (t) => {
+  const names = Array.from({ length: 50 }, (_, i) => `c${i}`);
+  const journal = names.map(opened);
+  const link = {
+    read: async (from: number) => ({ entries: journal.map((step, i) => ({ id: i + 1, step })).slice(from) }),
+    async store(steps: Step[]) {
+      writes++;
+      return { ids: steps.map((step) => journal.push(step)), length: journal.length };
+    },
+  };
+  let writes = 0;
+  const steps = new HttpSteps(link as never, { length: names.length } as never, () => {});
+  await steps.load();
+  const cancel = (name: string, kind: 'call' | 'sleep' = 'call'): Promise<void> =>
+    steps.cancel({ kind, step: { name }, number: 1 });
+  await Promise.all([
+    steps.addTogether([{ kind: 'step', step: result('done'), number: 1 }]),
+    ...names.map((name) => cancel(name)),
+    cancel('c7'),
+    steps.addTogether([{ kind: 'call', step: { kind: STEP_KIND_CALL, name: 'late' }, number: 1 }]),
+    cancel('late'),
+  ]);
+  t.same(
+    journal.flatMap(({ cancels }) => (cancels ? journal[cancels - 1]!.name : [])),
+    [...names, 'late'],
+  );
+  t.equal(writes, 3, 'one for the step and the call, one for the open parts, and one for that call');
+  await Promise.all([t.rejects(cancel('c8', 'sleep'), { code: ErrorCode.INVALID }), cancel('c9')]);
+});
