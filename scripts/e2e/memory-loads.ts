@@ -179,13 +179,11 @@ export interface Scene {
   fallsBelow(share: number): Promise<unknown>;
 }
 
-/** Sends 2,500 signals to a new flow of the app, and cancels it. Signals to a run's id would fill the audit trail too. */
-async function signalFlow(client: TaskdClient, app: string, hasKeys: boolean): Promise<void> {
-  const flow = task<{ key: string }>({ app, name: 'p', idempotencyKey: ({ key }) => key });
-  const args = { key: unique() };
-  const { id } = await client.submit(flow, args);
-  const send = () => client.signal(flow, args, 'event', 1, hasKeys ? { idempotencyKey: unique() } : {});
-  await times(2_500, send).finally(() => client.runs.cancel(id));
+/** Sends 2,500 signals to a new flow of the app, and cancels it. Signals to a run's id also fill the audit trail. */
+async function signalFlow({ runs }: TaskdClient, app: string, hasKeys: boolean): Promise<void> {
+  const { id } = await runs.submit(app, { processor: 'p' });
+  const send = () => runs.signal(id, 'event', 1, hasKeys ? { idempotencyKey: unique() } : {});
+  await times(2_500, send).finally(() => runs.cancel(id));
 }
 
 /** The app `shop` has 2,000 waiting runs beside each of these, and must be able to submit more afterwards. */

@@ -33,11 +33,13 @@ export const logUnconfirmedBytesMax: number = 1 * MIB;
 /** Maximum bytes of log lines in one *part*, which is one record of the topic. */
 export const logPartBytesMax: number = 64 * KIB;
 
-/** Number of partitions of the topic taskd.run-logs. All lines of a run are in the same partition. */
+/** Number of partitions of the topic taskd.run-logs. All lines of a run are in the same partition. The last has copies. */
 export const logPartitions: number = 8;
 export const logRetentionMs: number = 30 * dayMs;
 /** Retention size per partition. */
 export const logRetentionBytes: number = 512 * MIB;
+/** How much of an app's lines and output a scheduler copies in a day. The copies of 30 days take a quarter of their partition. */
+export const logCopiedBytesMax: number = 4 * MIB;
 /** Clients read a run's log in pages. A page ends once it reaches this size. */
 export const logPageBytes: number = 256 * KIB;
 /** Maximum bytes of the partition that are scanned for one page. */

@@ -30,6 +30,8 @@ t.test('a low disk refuses what brings new work, and takes what finishes or remo
     const [done, letter] = [await submit('echo'), await submit('fail')];
     const [unwanted, beside, wanted] = [await submit('late'), await submit('late'), await submit('late')];
     await runs.result(letter);
+    // The failure's log line comes later, and its partitions then take room.
+    await stage.elapse(1_000);
 
     await leave(stage, 0.8 * MIB);
     await t.rejects(submit('echo'), refused);
@@ -155,5 +157,42 @@ t.test('succeeded runs give way if there is no room to copy them out of a log th
     await leave(stage, 0.2 * MIB);
     await stage.elapse(30_000);
     t.equal((await runs.result(await submit('measure'))).value, 30_000);
+  }),
+);
+
+t.test("a chatty app's output doesn't push out a quiet app's lines and output", (t) =>
+  onSmallDisk(async ({ client: { runs }, worker, leaveFree, elapse, outage }) => {
+    leaveFree(60 * MIB);
+    const say = async (count: number, { log, emit }: TaskContext): Promise<void> => {
+      for (const i of range(count)) {
+        log(`line ${i}`);
+        await emit(`${i}`.padEnd(60_000, '.'));
+      }
+    };
+    const run = async (app: string, count: number): Promise<string> => {
+      const { id } = await runs.submit(app, { processor: 'say', arguments: count });
+      await runs.result(id);
+      return id;
+    };
+    const seen = async (id: string, from?: 'restart') => {
+      const [lines, values]: [string[], number[]] = [[], []];
+      for await (const event of runs.watch(id, from && { from })) {
+        if (event.type === 'log') lines.push(event.text);
+        if (event.type === 'output') values.push(Number.parseInt(event.value as string, 10));
+      }
+      return { lines, values };
+    };
+    for (const app of ['quiet', 'chatty']) await worker({ say }, { app });
+    const quiet = await run('quiet', 12);
+    const chatty: string[] = [];
+    while (chatty.length < 90) {
+      const id = await run('chatty', 15).catch(() => {});
+      if (id !== undefined) chatty.push(id);
+      await elapse(1_000);
+    }
+    await outage(100);
+    t.same(await seen(chatty[10]!), { lines: [], values: [] });
+    const all = { lines: range(12).map((i) => `line ${i}`), values: range(12) };
+    t.same([await seen(quiet), await seen(quiet, 'restart')], [all, all]);
   }),
 );

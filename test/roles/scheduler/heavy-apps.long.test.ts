@@ -103,3 +103,26 @@ t.test('who waits for a reply learns that the app was removed', (t) =>
     await asked;
   }),
 );
+
+t.test("short memory shrinks the audit trails, and spares other apps' entries", (t) =>
+  withBacklog(1, async ({ client: { runs, audit }, use, submit, outage, elapse, shardSet }) => {
+    const trails = () => shardSet().drivers.map(({ core }) => core.audit);
+    const mib = (): number => trails().reduce((sum, trail) => sum + Math.max(...trail.topicBytes()), 0) / 2 ** 20;
+    await runs.signal(await submit(), 'rare', 'kept');
+    for (const app of ['b', 'c', 'd', 'e', 'f', 'g', 'h']) {
+      const { id } = await runs.submit(app, { processor: 'absent' });
+      await Promise.all(range(280).map(() => runs.signal(id, 'event', 'x'.repeat(15_000))));
+      await runs.cancel(id);
+    }
+    await use(50);
+    t.ok(mib() > 15, 'they stay while there is room');
+    await use(70);
+    t.ok(mib() > 8 && mib() <= 8.8, 'a tenth of the budget');
+    t.match((await audit.list({ app: 'a' })).entries, [{ action: 'run.signal', after: { signal: 'rare' } }]);
+    const kept = JSON.stringify(trails().map((trail) => trail.entries()));
+    await use(50);
+    await outage(100);
+    await elapse(20_000);
+    t.ok(JSON.stringify(trails().map((trail) => trail.entries())) === kept, 'replay keeps the same entries');
+  }),
+);

@@ -143,7 +143,7 @@ for (const stored of ['', 'b']) {
 
 t.test('parts that count are read from memory, also before their store is answered, until an erasure', async (t) => {
   const { shard, log, lease, former, clock } = emitting();
-  former.runLogs.logOf = () => Promise.reject(new Error('the log was searched'));
+  former.runLogs.outputOf = () => Promise.reject(new Error('the log was searched'));
   await former.store(0, 'a');
   const { append } = log;
   log.append = (records) => append(records).then(() => new Promise(() => {}));

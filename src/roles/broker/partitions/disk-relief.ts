@@ -7,6 +7,7 @@
  *   until they expire. Each keeps `DiskPressure.sparedBytes`, so a disk that was filled by something else
  *   doesn't cost a small history.
  */
+import { equalCap } from '../../../base/equal-cap.js';
 import type { Logger } from '../../../base/logger.js';
 import type { DiskSpace } from '../../../storage/log/disk-space.js';
 import type { HistoryStore } from '../history/history-store.js';
@@ -41,7 +42,10 @@ export async function relieveDisk(
   const before = logBytes();
   const excess = excessOf(before);
   if (excess > 0) {
-    for (const partition of runLogs) await partition.shrinkTo(partition.bytes * (1 - excess / before));
+    // The largest partitions give way first, which spares the copies of quiet apps' records.
+    const sizes = runLogs.map(({ bytes }) => bytes);
+    const cap = equalCap(sizes, before - excess);
+    for (const partition of runLogs) await partition.shrinkTo(cap);
     await deleted('run logs', before - logBytes());
   }
   if (history === undefined) return;

@@ -628,7 +628,9 @@ export class Replayer {
         const message = this.#decision(taskd.RunsForgotten, value);
         if (message === undefined) return false;
         yield* this.runs.memory.forgotten(message);
-        if (state.rules >= replayRulesDefaults) yield* state.receipts.sweepAll(appendMs);
+        if (state.rules < replayRulesDefaults) return true;
+        yield* state.receipts.sweepAll(appendMs);
+        if (message.auditBytes != null) yield* state.audit.shrink(message.auditBytes);
         return true;
       }
     }
@@ -712,6 +714,7 @@ export class Replayer {
       if (this.#state.rules < replayRulesStopping && message.rules >= replayRulesStopping)
         yield* noteRunsUnderWay(this.#state);
       this.#state.rules = message.rules;
+      if (message.rules >= replayRulesDefaults) this.#state.logCopiesFrom ??= offset;
       if (getsTogether) this.#state.ancestorsFrom = offset;
       if (getsTogether) yield* this.#state.recencies.rulesChanged(yield* this.#state.runs.rowsById());
       if (wasFirst) this.runs.rulesChanged();

@@ -228,6 +228,11 @@ export class ShardCore {
     return this.#state.rules;
   }
 
+  /** See `ShardState.logCopiesFrom`. */
+  get logCopiesFrom(): number | null {
+    return this.#state.logCopiesFrom;
+  }
+
   /** See `AppSettingsResponse.ancestors_from`. */
   get ancestorsFrom(): number | null {
     return this.#state.ancestorsFrom;

@@ -222,6 +222,8 @@ export class ShardState {
   rules: number = replayRulesFirst;
   /** The offset of the Acquire from which on children carry their ancestors (see erasure/ancestors.ts), or null. */
   ancestorsFrom: number | null = null;
+  /** Runs from this id on leave the last partition of taskd.run-logs to copies (see history/log-copies.ts), or null. */
+  logCopiesFrom: number | null = null;
   readonly ownership: LoggedOwner = { epoch: -1, generation: 0, owner: '', host: '', port: 0 };
   /** Invalid runs that the owner must refuse: run id → reason. */
   readonly bad: Map<number, Refusal> = new Map<number, Refusal>();
@@ -366,6 +368,7 @@ export class ShardState {
       ...{ nextOffset, appendMs, rules, voidRecords, forbiddenRecords, leasesTotal, firesHeldUntilMs },
       ...{ epoch, duplicates, originals },
       ancestorsFrom: this.ancestorsFrom,
+      logCopiesFrom: this.logCopiesFrom,
       ownership: { generation, owner, address: { host, port } },
       deadLettersDropped: this.deadLetters.droppedTotal,
       log: this.space.saved(),
@@ -378,6 +381,7 @@ export class ShardState {
     const { generation, owner, address } = saved.ownership!;
     Object.assign(this.ownership, { epoch, generation, owner, host: address!.host, port: address!.port });
     this.ancestorsFrom = saved.ancestorsFrom ?? null;
+    this.logCopiesFrom = saved.logCopiesFrom ?? null;
     this.deadLetters.droppedTotal = saved.deadLettersDropped;
     this.duplicates.restore([saved.duplicates, saved.originals]);
     this.logClock.batchRead(appendMs, monoMs);

@@ -3,7 +3,8 @@ import { logPageBytes, logPastEndBytes, logSearchBytesMax } from '../../../model
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock, Timer } from '../../../runtime/clock.js';
 import { type Paging, pageSize } from '../../../runtime/paging.js';
-import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
+import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
+import type { RunRead, RunRecords } from './log-copies.js';
 
 type Page = taskd.ReadRunLogsResponse.$Properties;
 
@@ -27,7 +28,7 @@ export interface PageRequest extends Paging {
  * - The search has scanned more than `logPastEndBytes` bytes that were appended after `request.endMs`.
  * - The search has reached the end of the log, and has no reason to wait (see `request.waitMs`).
  */
-export function readPage(log: TaskLog, clock: Clock, request: PageRequest): Promise<Page> {
+export function readPage(log: RunRecords, clock: Clock, request: PageRequest): Promise<Page> {
   return new Promise((resolve, reject) => {
     new PageReader(log, clock, request, resolve, reject);
   });
@@ -38,7 +39,7 @@ class PageReader {
   readonly #request: PageRequest;
   readonly #resolve: (page: Page) => void;
   readonly #parts: taskd.RunLogPart[] = [];
-  readonly #subscription: LogSubscription;
+  readonly #subscription: RunRead;
   readonly #timer: Timer;
   #next: number;
   #bytes = 0;
@@ -49,7 +50,7 @@ class PageReader {
   #isOver = false;
 
   constructor(
-    log: TaskLog,
+    log: RunRecords,
     clock: Clock,
     request: PageRequest,
     resolve: (page: Page) => void,

@@ -4,6 +4,7 @@
  * All lines of a run are in one of the topic's partitions, in order. A read scans that partition by time, from a minute
  * before the run's start to a minute after its end. The cost of a read therefore depends on how much all runs logged to
  * that partition in that period. So the latest progress of a run also goes to its shard's log, as a RunsProgressed.
+ * Some records are also copied to the topic's last partition: see log-copies.ts.
  */
 
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
@@ -35,6 +36,7 @@ import type { QueryService } from '../queries/query-service.js';
 import { checkMayViewApp, checkMayWork } from '../rights.js';
 import type { SchedulerDeps, TopicInfo } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
+import { type CopySearch, LogCopier, ReadWithCopies, type RunRecords } from './log-copies.js';
 import { readPage } from './run-log-page.js';
 import { SharedRoom } from './shared-room.js';
 
@@ -68,6 +70,14 @@ interface EncodedPart {
   readonly value: Uint8Array;
 }
 
+/** Where a run's lines and output are. */
+interface Place {
+  readonly partition: number;
+  readonly log: TaskLog;
+  /** Undefined if the run can have no copies. */
+  readonly copies: TaskLog | undefined;
+}
+
 export class RunLogs {
   readonly #deps: SchedulerDeps;
   readonly #clock: Clock;
@@ -84,11 +94,13 @@ export class RunLogs {
   readonly #appends = new Map<number, Promise<unknown>>();
   /** For the log writes in flight. Without room, workers get BUSY, and drop the lines. */
   readonly #room: SharedRoom;
+  readonly #copier: LogCopier;
 
   constructor(deps: SchedulerDeps, runtime: Runtime, apps: AppDirectory, queries: QueryService) {
     this.#deps = deps;
     this.#clock = runtime.clock;
     this.#room = new SharedRoom(poolBytes(runtime, 'runLogs'));
+    this.#copier = new LogCopier(runtime.clock, poolBytes(runtime, 'runLogs'));
     this.#logger = runtime.logger;
     this.#apps = apps;
     this.#queries = queries;
@@ -220,9 +232,8 @@ export class RunLogs {
     // order, the last lines could arrive between the two steps. The answer would then be marked complete, although
     // those lines weren't in the log yet.
     const isComplete = this.#isComplete(driver, run.run);
-    const { topicId, partitions } = await this.#needTopic();
-    const partition = partitionOf(run.run, partitions);
-    const log = this.#deps.taskLog(topicId, partition);
+    const place = this.#placeOf(await this.#needTopic(), driver, run.run);
+    const { partition, log, copies } = place;
     await this.#appends.get(partition);
     // `startedMs` may be that of the latest lease. If there may have been earlier ones, scan from the run's creation.
     const journal = driver.core.views.journal(run.run, 0, 0);
@@ -230,21 +241,31 @@ export class RunLogs {
     // The warning about a mark is written when the run is prepared, which can be long before its start.
     const labels = run.links?.labels ?? Object.keys(run.labels ?? {}).map((name) => ({ name }));
     const hasEarlyLines = hasSteps || run.attempt + run.lost + run.stops > 1 || labels.some(isMark);
-    const sinceMs = hasEarlyLines ? run.createdMs : Math.max(run.createdMs, run.startedMs);
-    // If the scan would start in the future, the clock must have been ahead during the run. The run's times are then
-    // useless for finding its lines, so scan from the start of the partition.
-    const first = await log.offsetAt(sinceMs - lateMs > this.#clock.wallMs() ? 0 : Math.max(0, sinceMs - lateMs));
+    const sinceMs = this.#scanStartMs(hasEarlyLines ? run.createdMs : Math.max(run.createdMs, run.startedMs));
+    const first = await log.offsetAt(sinceMs);
     // Clamp the client's offset to the end of the log.
     const after = request.after == null ? 0 : Math.min(request.after, await log.offsetAt(Number.MAX_SAFE_INTEGER));
-    return readPage(log, this.#clock, {
-      key: keyOf(driver.shard, run.run),
-      offset: Math.max(first, after),
+    // If the partition has nothing older than the run, it may have deleted lines of the run.
+    const mayHaveLost = copies !== undefined && after < first && first === (await log.offsetAt(0));
+    const key = keyOf(driver.shard, run.run);
+    const endMs = isComplete ? run.endedMs + lateMs : undefined;
+    return readPage(recordsIn(place, { key, sinceMs, endMs, skipsLost: true }), this.#clock, {
+      key,
+      offset: mayHaveLost ? after : Math.max(first, after),
       pageSizeMax: driver.pageSizeMax,
-      endMs: isComplete ? run.endedMs + lateMs : undefined,
+      endMs,
       waitMs: Math.min(request.waitMs, call.remainingMs() / 2),
       hasEnded: () => this.#isComplete(driver, run.run),
       onCancel: (callback) => call.onCancel(callback),
     });
+  }
+
+  /**
+   * If a scan would start in the future, the clock must have been ahead during the run. The run's times are then useless
+   * for finding its records, so scan from the start of the partition.
+   */
+  #scanStartMs(beganMs: number): number {
+    return beganMs - lateMs > this.#clock.wallMs() ? 0 : Math.max(0, beganMs - lateMs);
   }
 
   /** See `LinesStamp`. A read that begins later finds all lines that the stamp counts. */
@@ -264,16 +285,19 @@ export class RunLogs {
 
   /** Resolves with the offset of each part, once all are on disk. */
   async append(driver: ShardDriver, parts: readonly EncodedPart[]): Promise<number[]> {
-    const { topicId, partitions } = await this.#needTopic();
+    // Ask before the append, because the shard may forget the runs meanwhile. The parts of one call are of one app.
+    const appId = parts[0] && driver.core.views.appOf(parts[0].run);
+    const topic = await this.#needTopic();
+    const places = parts.map(({ run }) => this.#placeOf(topic, driver, run));
+    const records = parts.map(({ run, value }) => ({ key: keyOf(driver.shard, run), value }));
     const byPartition = new Map<number, number[]>();
-    for (const [index, { run }] of parts.entries()) {
-      const partition = partitionOf(run, partitions);
+    for (const [index, { partition }] of places.entries()) {
       if (byPartition.get(partition)?.push(index) === undefined) byPartition.set(partition, [index]);
     }
     const offsets = parts.map(() => 0);
     const appends = [...byPartition].map(async ([partition, indexes]) => {
-      const records = indexes.map((i) => ({ key: keyOf(driver.shard, parts[i]!.run), value: parts[i]!.value }));
-      const append = this.#deps.taskLog(topicId, partition).append(records, BatchClass.OWNER, [driver.log]);
+      const own = indexes.map((i) => records[i]!);
+      const append = places[indexes[0]!]!.log.append(own, BatchClass.OWNER, [driver.log]);
       this.#appends.set(
         partition,
         append.catch(() => {}),
@@ -281,13 +305,35 @@ export class RunLogs {
       for (const [i, offset] of (await append).entries()) offsets[indexes[i]!] = offset;
     });
     await Promise.all(appends);
+    const copies = places.find((place) => place.copies)?.copies;
+    const originals = records.flatMap((record, i) => (places[i]!.copies ? { ...record, offset: offsets[i]! } : []));
+    if (copies !== undefined && appId !== undefined) this.#copier.copy(copies, driver.log, appId, originals);
     return offsets;
   }
 
-  /** The partition that has the run's lines and output. */
-  async logOf(run: number): Promise<TaskLog> {
-    const { topicId, partitions } = await this.#needTopic();
-    return this.#deps.taskLog(topicId, partitionOf(run, partitions));
+  /** The records among which a run's output is. `endedMs` is undefined while the run is unfinished. */
+  async outputOf(
+    driver: ShardDriver,
+    run: number,
+    createdMs: number,
+    endedMs: number | undefined,
+  ): Promise<RunRecords> {
+    const place = this.#placeOf(await this.#needTopic(), driver, run);
+    const [sinceMs, endMs] = [this.#scanStartMs(createdMs), endedMs && endedMs + lateMs];
+    return recordsIn(place, { key: keyOf(driver.shard, run), sinceMs, endMs, skipsLost: false });
+  }
+
+  /** The cursor of the run's lines from `timeMs` on. That of time 0 is also before the lines that have only a copy left. */
+  async offsetAt(driver: ShardDriver, run: number, timeMs: number): Promise<number> {
+    return timeMs === 0 ? 0 : this.#placeOf(await this.#needTopic(), driver, run).log.offsetAt(timeMs);
+  }
+
+  #placeOf({ topicId, partitions }: TopicInfo, { core }: ShardDriver, run: number): Place {
+    const last = partitions - 1;
+    const copiesFrom = last === 0 ? null : core.logCopiesFrom;
+    const partition = partitionOf(run, copiesFrom !== null && run >= copiesFrom ? last : partitions);
+    const copies = copiesFrom === null || partition === last ? undefined : this.#deps.taskLog(topicId, last);
+    return { partition, log: this.#deps.taskLog(topicId, partition), copies };
   }
 
   /** Returns the topic taskd.run-logs. Creates it on first use. */
@@ -299,6 +345,11 @@ export class RunLogs {
     });
     return this.#topic;
   }
+}
+
+function recordsIn({ log, copies }: Place, search: CopySearch): RunRecords {
+  if (copies === undefined) return log;
+  return { read: (offset, reader) => new ReadWithCopies(log, copies, search, offset, reader) };
 }
 
 function progressIn({ progress, lines }: taskd.RunLogPart): number | undefined {

@@ -114,6 +114,11 @@ export class MemoryWatch implements StateAdmission {
     return Math.max(0, fillingShare - hysteresis - this.#known.share) * budgetOf(this.#limits.totalBytes);
   }
 
+  /** That of the heap, if the heap is fuller. */
+  get budgetBytes(): number {
+    return this.#fill.budgetBytes;
+  }
+
   /** A low reading causes no collection, so it is more recent than `#fill`. */
   get #known(): MemoryFill {
     return this.#reading.share < shortShare ? this.#reading : this.#fill;

@@ -5,7 +5,7 @@ import { logSearchBytesMax } from '../../../model/run-log-limits.js';
 import { type OutputValue, outputBytes, outputPageBytes } from '../../../model/run-output.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { type Paging, pageSize } from '../../../runtime/paging.js';
-import type { TaskLog } from '../../../storage/state-machine/task-log.js';
+import type { RunRecords } from '../history/log-copies.js';
 
 /** Collects successive values from parts. Leaves out those that it has, and those that the shard has not counted. */
 export class OutputPage {
@@ -79,7 +79,7 @@ export class OutputPage {
    * Reads the log until the page is full, or `logSearchBytesMax` were searched. Rejects with OFFSET_OUT_OF_RANGE if the
    * page's first value is missing, unless it skips that.
    */
-  search(log: TaskLog, key: Uint8Array, onCancel: (callback: () => void) => void): Promise<void> {
+  search(log: RunRecords, key: Uint8Array, onCancel: (callback: () => void) => void): Promise<void> {
     return new Promise((resolve, reject) => {
       let searchedBytes = 0;
       let isOver = false;

@@ -48,6 +48,8 @@ interface ReadRun {
   readonly outputLeases?: readonly OutputLease[] | undefined;
   readonly isErased?: boolean;
   readonly hasEnded: boolean;
+  readonly createdMs: number;
+  readonly endedMs: number;
 }
 
 interface RecentPart {
@@ -203,18 +205,19 @@ export class OutputService {
     if (index > request.index && !skipsExpired) throw droppedAtRestart(id);
     if (index === count) return { ...totals, ...listed, index, offset: request.offset };
     const page = new OutputPage(outputLeases, index, request.offset, driver, skipsExpired);
-    await this.#fill(driver, run, page, call);
+    await this.#fill(driver, run, found, page, call);
     const { values, offset } = page;
     return { ...totals, ...listed, values, offset, index: page.index - values.length };
   }
 
   /** The position where a reader begins that doesn't want the whole output. */
   async #start(
-    { core }: ShardDriver,
+    driver: ShardDriver,
     count: number,
     outline: OutputOutline,
     { run, start, child }: taskd.ReadOutputRequest,
   ): Promise<Answer> {
+    const { core } = driver;
     const isLatest = start === taskd.OutputStart.OUTPUT_START_LATEST;
     const isUnfinished = ({ run, call }: OutputChild): boolean =>
       call == null ? !isFinal(core.views.stateOf(run) || taskd.RunState.SUCCEEDED) : core.calls.open.has(call);
@@ -222,11 +225,11 @@ export class OutputService {
     const position = isLatest
       ? { index: count, child: childCount(outline), children }
       : { index: outline.restartIndex, child: outline.restartChild };
-    const log = await this.#logs.logOf(run);
-    return { ...position, linesOffset: await log.offsetAt(isLatest ? Number.MAX_SAFE_INTEGER : outline.restartMs) };
+    const sinceMs = isLatest ? Number.MAX_SAFE_INTEGER : outline.restartMs;
+    return { ...position, linesOffset: await this.#logs.offsetAt(driver, run, sinceMs) };
   }
 
-  async #fill(driver: ShardDriver, run: number, page: OutputPage, call: ReadCall): Promise<void> {
+  async #fill(driver: ShardDriver, run: number, found: ReadRun, page: OutputPage, call: ReadCall): Promise<void> {
     const { shard } = driver;
     for (let before = -1; page.index > before && !page.isFull; ) {
       before = page.index;
@@ -234,7 +237,7 @@ export class OutputService {
       if (recent !== undefined) page.add(recent.bytes, recent.offset);
     }
     if (page.values.length === 0) {
-      const log = await this.#logs.logOf(run);
+      const log = await this.#logs.outputOf(driver, run, found.createdMs, found.hasEnded ? found.endedMs : undefined);
       if (this.#searches >= searchesMax) throw busy(`the output of ${searchesMax} runs is already being searched`, 50);
       this.#searches++;
       await page.search(log, keyOf(shard, run), (callback) => call.onCancel(callback)).finally(() => this.#searches--);

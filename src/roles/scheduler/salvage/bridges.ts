@@ -6,7 +6,7 @@
  * A premise is believed only if a gap can explain it. So the decisions of a deposed owner stay void.
  */
 
-import { replayRulesDialects } from '../../../model/replay-rules.js';
+import { replayRulesDefaults, replayRulesDialects } from '../../../model/replay-rules.js';
 import { stepsMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -40,6 +40,7 @@ type State = Tables<
   | 'logClock'
   | 'budgets'
   | 'rules'
+  | 'logCopiesFrom'
   | 'ownership'
   | 'nextOffset'
   | 'appendMs'
@@ -81,6 +82,7 @@ export class Bridges {
     this.leasedRuns.clear();
     state.budgets.mayLackRecords = true;
     if (state.ownership.generation === 0) state.rules = this.#folderRules;
+    if (state.rules >= replayRulesDefaults) state.logCopiesFrom ??= 0;
     state.ownership.epoch = Math.max(0, state.ownership.epoch);
     for (const job of [...state.jobs.proposed]) while (job.proposals.length > 0) this.#answer(job);
   }

@@ -17,10 +17,10 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 export const trailBytesMax: number = 4 * 1024 * 1024;
 /** Estimated memory of an entry, besides its encoding. */
 const overheadBytes = 160;
-/** A series above this size gives way before the others. */
-const largeBytes = trailBytesMax / 16;
-/** Entries are dropped in steps of this size, because each step sorts the series. */
-const stepBytes = trailBytesMax / 64;
+/** A series above this share of the budget gives way before the others. */
+const largeShare = 1 / 16;
+/** Entries are dropped in steps of this share of the budget, because each step sorts the series. */
+const stepShare = 1 / 64;
 const entriesPerBreak = 512;
 
 /** What a bare entry keeps. A new field is erased by default. */
@@ -73,6 +73,11 @@ export class AuditTrail {
     return this.#size;
   }
 
+  /** The estimated memory of each topic. */
+  topicBytes(): number[] {
+    return Object.values(this.#bytes);
+  }
+
   /** The entries up to this sequence are known to be in some server's log. Differs between schedulers. */
   get logged(): number {
     return this.#logged;
@@ -97,8 +102,14 @@ export class AuditTrail {
   add(entry: NewEntry): void {
     const numbered = { ...entry, sequence: this.#sequence + 1 };
     const { topic } = this.#keep(numbered, taskd.AuditEntry.encode(numbered).finish());
-    while (this.#bytes[topic] > trailBytesMax) if (!this.#makeRoom(topic)) break;
+    while (this.#bytes[topic] > trailBytesMax) if (!this.#makeRoom(topic, trailBytesMax)) break;
     this.onAdded(numbered, false);
+  }
+
+  /** Makes room in each topic until it has at most `bytes`. It may grow to its budget again afterwards. */
+  *shrink(bytes: number): Sliced {
+    for (const topic of Object.keys(this.#bytes) as Topic[])
+      while (this.#bytes[topic] > bytes && this.#makeRoom(topic, this.#bytes[topic])) yield;
   }
 
   /** Makes the app's chosen entries bare. */
@@ -166,14 +177,14 @@ export class AuditTrail {
   }
 
   /** Makes one step of entries bare, or drops one step of bare entries. Returns false if it found none. */
-  #makeRoom(topic: Topic): boolean {
+  #makeRoom(topic: Topic, budgetBytes: number): boolean {
     const ofTopic = [...this.#series.values()].filter((series) => series.topic === topic);
-    const dropsBare = ofTopic.reduce((sum, { isBare, bytes }) => sum + (isBare ? bytes : 0), 0) > trailBytesMax / 2;
+    const dropsBare = ofTopic.reduce((sum, { isBare, bytes }) => sum + (isBare ? bytes : 0), 0) > budgetBytes / 2;
     const all = ofTopic.filter(({ isBare }) => isBare === dropsBare);
     // Break ties by age, because the order of the map differs after a checkpoint.
     const largest = all.sort((a, b) => b.bytes - a.bytes || a.entries[0]!.sequence - b.entries[0]!.sequence)[0]!;
-    const isLarge = largest.bytes > largeBytes;
-    let excess = stepBytes;
+    const isLarge = largest.bytes > largeShare * budgetBytes;
+    let excess = stepShare * budgetBytes;
     let keptFrom = 0;
     for (const entry of isLarge ? largest.entries : oldestFirst(all)) {
       if (excess <= 0 || entry.sequence === this.#sequence) break;
