@@ -1,6 +1,6 @@
 /**
  * `npm run e2e -- memory`: fills servers that each have a cgroup of 256 MiB. Arguments select cases: `one`,
- * `three`, `parts`, a record type such as `RUN_STEP`, or a neighbour such as `signal-keys`.
+ * `three`, `parts`, `long-flow`, `trimmed-log`, a record type such as `RUN_STEP`, or a neighbour such as `signal-keys`.
  *
  * The script creates the cgroups below its own. That needs root, and with cgroup v2 a cgroup in which the script is
  * alone: `systemd-run --scope -p Delegate=yes node build/scripts/e2e/e2e-memory.js`.
@@ -16,15 +16,20 @@
  * server must live, start again after `kill -9`, and accept runs once the load's apps are removed.
  *
  * In the cases of `neighbours`, other apps use the server heavily, and must leave room for a small one.
+ *
+ * In `long-flow`, workers execute and resume a flow whose results wouldn't fit into their memory. In `trimmed-log`, a
+ * scheduler is paused while one shard's log is trimmed, and must then load only that shard.
  */
 
 import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
+import { parseRunId } from '../../src/model/run-id.js';
 import { locateCgroups } from '../../src/runtime/cgroups.js';
 import { task, Worker, type WorkerOptions } from '../../src/worker/worker.js';
 import { freePort, Program, root } from '../support/programs.js';
@@ -37,8 +42,12 @@ const roundsMax = 1_000;
 /** The time in which accepted work goes on, and a checkpoint is begun. */
 const settleMs = 16_000;
 const waitMsMax = 600_000;
+const flowPages = 400;
+/** Less than the flow's results take. */
+const workerMibMax = 380;
 const say = (text: string): void => void process.stdout.write(`${Math.round(process.uptime())} s: ${text}\n`);
 const read = (path: string): string => readFileSync(path, 'utf8');
+const peakMibOf = ({ pid }: Program): number => Number(/VmHWM:\s*(\d+)/.exec(read(`/proc/${pid}/status`))![1]) >> 10;
 
 const own = locateCgroups(read('/proc/self/cgroup'), read('/proc/self/mountinfo'), 'memory')?.at(-1);
 if (own === undefined || process.getuid?.() !== 0) {
@@ -68,11 +77,18 @@ class LimitedServer {
     writeFileSync(`${this.#cgroup}/memory.${version === 2 ? 'max' : 'limit_in_bytes'}`, String(limitBytes));
   }
 
-  async start(all: readonly string[]): Promise<void> {
-    const argv = ['--listen', this.listen, '--admin-port', String(this.#adminPort), '--data', this.#folder];
-    argv.unshift(
-      ...(all.length > 1 ? ['--role=nameserver,broker,scheduler', '--brokers', all.join()] : ['standalone']),
-    );
+  start(all: readonly string[]): Promise<void> {
+    const roles = all.length > 1 ? ['--role=nameserver,broker,scheduler', '--brokers', all.join()] : ['standalone'];
+    return this.#start([...roles, '--data', this.#folder]);
+  }
+
+  /** Starts only a scheduler, in the cluster of `server`. */
+  join(server: LimitedServer): Promise<void> {
+    return this.#start(['--role=scheduler', '--name-servers', server.listen]);
+  }
+
+  async #start(flags: readonly string[]): Promise<void> {
+    const argv = [...flags, '--listen', this.listen, '--admin-port', String(this.#adminPort)];
     const launcher = ['sh', '-c', 'echo $$ > "$0" && exec "$@"', `${this.#cgroup}/cgroup.procs`];
     this.program = new Program('taskd', join(root, 'bin', 'taskd.cjs'), argv, {}, launcher);
     await until('the server was ready', async () => this.hasDied || (await this.#get('readyz')).ok, waitMsMax);
@@ -94,8 +110,7 @@ class LimitedServer {
   async figures(): Promise<string> {
     if (this.program === undefined) return 'down';
     if (this.hasDied) throw new Error(`a server has died:\n${this.program.lastLines.join('\n')}`);
-    const peakKib = Number(/VmHWM:\s*(\d+)/.exec(read(`/proc/${this.program.pid}/status`))![1]);
-    return `data ${(await this.metric('memory_used_bytes')) >> 20} MiB, resident peak ${peakKib >> 10} MiB`;
+    return `data ${(await this.metric('memory_used_bytes')) >> 20} MiB, resident peak ${peakMibOf(this.program)} MiB`;
   }
 
   async remove(): Promise<void> {
@@ -228,6 +243,72 @@ async function share(server: LimitedServer, neighbour: (scene: Scene) => Promise
   }
 }
 
+async function resumeLongFlow(server: LimitedServer): Promise<void> {
+  await server.start([server.listen]);
+  const client = new TaskdClient({ servers: [server.listen] });
+  const work = async (what: string, finish: () => Promise<unknown>): Promise<void> => {
+    const worker = new Program('a worker', join(root, 'build', 'scripts', 'e2e', 'memory-worker.js'), [server.listen]);
+    const limit = setTimeout(() => void worker.stop('SIGKILL'), waitMsMax);
+    try {
+      await worker.waitFor(`it had ${what}`, (line) => line === 'has all pages' || undefined);
+      await finish();
+      const peakMib = peakMibOf(worker);
+      say(`a worker has ${what}, with a resident peak of ${peakMib} MiB (server: ${await server.figures()})`);
+      if (peakMib > workerMibMax) throw new Error(`a worker may take ${workerMibMax} MiB`);
+    } finally {
+      clearTimeout(limit);
+      await worker.stop('SIGKILL');
+    }
+  };
+  try {
+    const { id } = await client.runs.submit('reports', { processor: 'dump', arguments: flowPages });
+    const isSuspended = async (): Promise<boolean> => (await client.runs.get(id)).state === 'SCHEDULED';
+    await work(`executed ${flowPages} steps of 1 MB`, () => until('the flow waited', isSuspended));
+    await client.runs.signal(id, 'go');
+    await work('resumed the flow', async () => {
+      const { value } = await client.runs.result(id, waitMsMax);
+      if (value !== flowPages * 10_000) throw new Error(`the flow has counted ${value} rows`);
+    });
+  } finally {
+    await client.close();
+  }
+}
+
+async function trimLog(server: LimitedServer, scheduler: LimitedServer): Promise<void> {
+  await server.start([server.listen]);
+  const client = new TaskdClient({ servers: [server.listen], logger: silentLogger });
+  const reach = async (what: string, isTrue: () => Promise<boolean>): Promise<void> => {
+    await until(what, isTrue);
+    say(`${what} (${await server.figures()})`);
+  };
+  const owned = (each: LimitedServer): Promise<number> => each.metric('scheduler_shards_owned');
+  const reminder = { processor: 'remind', delayMs: 86_400_000 };
+  try {
+    for (let i = 0; i < 8; i++) await client.runs.submitMany(`backlog${i}`, Array(10_000).fill(reminder));
+    const { id } = await client.runs.submit('shop', reminder);
+    await scheduler.join(server);
+    await reach('a second scheduler owns shards', async () => (await owned(scheduler)) > 0);
+    const program = scheduler.program!;
+    const reloaded: unknown[] = [];
+    createInterface({ input: program.process.stdout! }).on('line', (line) => {
+      if (line.includes('a log was cleaned')) reloaded.push(JSON.parse(line).shard);
+    });
+    program.process.kill('SIGSTOP');
+    await reach('it is paused, and has lost them', async () => (await owned(server)) === 16);
+    // More than the fetches that the paused scheduler has open. The wipe trims the log behind them.
+    for (let i = 0; i < 10; i++) await client.runs.submitMany('shop', Array(100).fill(reminder));
+    await client.runs.erase(id);
+    await client.apps.wipe('shop');
+    program.process.kill('SIGCONT');
+    await reach('it owns shards again', async () => reloaded.length > 0 && (await owned(scheduler)) > 0);
+    say(`it has loaded the shards [${reloaded}] again (${await scheduler.figures()})`);
+    if (reloaded.join() !== `${parseRunId(id).shard}`) throw new Error(`only the shard of run ${id} was trimmed`);
+    for (let i = 0; i < 8; i++) await client.runs.submit(`backlog${i}`, reminder);
+  } finally {
+    await client.close();
+  }
+}
+
 async function runCase(names: string[], count: number, use: (all: LimitedServer[]) => Promise<void>): Promise<void> {
   const chosen = process.argv.slice(2);
   if (chosen.length > 0 && !names.some((name) => chosen.includes(name))) return;
@@ -251,3 +332,5 @@ for (const load of new Set(Object.values(loads))) {
 for (const [name, neighbour] of Object.entries(neighbours)) {
   await runCase([name], 1, ([server]) => share(server!, neighbour));
 }
+await runCase(['long-flow'], 1, ([server]) => resumeLongFlow(server!));
+await runCase(['trimmed-log'], 2, ([server, scheduler]) => trimLog(server!, scheduler!));
