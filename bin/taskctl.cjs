@@ -4,7 +4,7 @@ const { existsSync } = require('node:fs');
 const { join } = require('node:path');
 const { pathToFileURL } = require('node:url');
 
-const main = join(__dirname, '..', 'build', 'taskctl', 'taskctl.js');
+const main = join(__dirname, '..', 'build', 'bundle', 'programs', 'taskctl', 'taskctl.js');
 if (!existsSync(main)) {
   process.stderr.write(`taskctl: not built yet (${main} is missing): run "npm run build" once, then start again\n`);
   process.exit(1);

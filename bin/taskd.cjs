@@ -27,10 +27,9 @@ if (!['doctor', 'move', 'keys'].includes(process.argv[2])) {
   });
 }
 
-// The bundle starts faster. But a plugin that imports taskd must get the server's own modules, and coverage counts them.
-const { TASKD_PLUGIN, NODE_V8_COVERAGE } = process.env;
-const needsModules = TASKD_PLUGIN || NODE_V8_COVERAGE || process.argv.some((word) => /^--plugin(=|$)/.test(word));
-const main = join(__dirname, '..', 'build', needsModules ? 'src/programs/taskd' : 'taskd', 'taskd.js');
+// Coverage counts the lines of the modules. Only a clone has these; the packages have only the bundle.
+const mainIn = (folder) => join(__dirname, '..', 'build', folder, 'programs', 'taskd', 'taskd.js');
+const main = mainIn(process.env.NODE_V8_COVERAGE && existsSync(mainIn('src')) ? 'src' : 'bundle');
 if (!existsSync(main)) {
   process.stderr.write(`taskd: not built yet (${main} is missing): run "npm run build" once, then start again\n`);
   process.exit(1);

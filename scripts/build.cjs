@@ -106,7 +106,7 @@ function compile(files) {
 
 function removeOutput(source) {
   const stem = source.replace(/\.ts$/, '');
-  for (const path of [`${stem}.js`, `${stem}.js.map`, `${stem}.d.ts`, `types/${stem}.d.ts`]) {
+  for (const path of [`${stem}.js`, `${stem}.js.map`, `types/${stem}.d.ts`]) {
     rmSync(`build/${path}`, { force: true });
   }
 }
@@ -146,8 +146,8 @@ async function build(folders) {
     const ifChanged = (names, make) => state.update({ watchdogMessages: hash([], messages + names) }, make);
     await require('./build-steps/watchdog.cjs').buildWatchdog(protos, ifChanged);
     require('./build-steps/console.cjs').buildConsole(CONSOLE);
+    await require('./build-steps/bundle.cjs').buildBundle();
     require('./build-steps/publish-types.cjs').publishTypes();
-    await Promise.all(['taskd', 'taskctl'].map(require('./build-steps/programs.cjs').buildProgram));
   });
 }
 

@@ -5,11 +5,11 @@
  */
 import type { SubmitOptions } from '../../src/model/declared-task.js';
 import type { Submission } from '../../src/model/job-definition.js';
+import { libraryOf } from '../support/library.js';
 import { measureAwaited, type Order, receiptOf } from './awaited-figures.js';
-import { libraryOf } from './clone-library.js';
 
 const [clone, servers, concurrency, seconds, keys, labels, form, ...pids] = process.argv.slice(2);
-const { TaskdClient, task, Worker } = await libraryOf(clone!);
+const { TaskdClient, task, Worker } = libraryOf(clone!);
 
 const app = 'bench';
 const processor = 'receipt';

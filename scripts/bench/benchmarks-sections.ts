@@ -49,6 +49,7 @@ export const advantages: Readonly<Record<string, string>> = {
   cpuUsPerCallOf500: 'needs less CPU time for each of 500 calls',
   cpuUsPerSleepOf100: 'needs less CPU time for each of 100 sleeps',
   cpuUsPerSleepOf500: 'needs less CPU time for each of 500 sleeps',
+  importCpuMs: 'needs less CPU time to load',
   submitMs: 'submits a run sooner',
   aloneP50ms: 'completes a single run sooner',
   p50ms: 'answers sooner at the median',
@@ -244,6 +245,18 @@ export const sections: readonly Section[] = [
     },
     termsHeading: 'data folder',
     sides: () => [taskd('new')],
+  },
+  {
+    title: 'Importing the library',
+    commands: { '': 'import --peer bullmq' },
+    ownRounds: 'Medians of 21 processes for each side, in turns',
+    load: 'A new process imports the library. The CPU time of a process that imports nothing is subtracted.',
+    columns: { importCpuMs: 'CPU ms' },
+    termsHeading: 'imports',
+    sides: () => [
+      taskd('`taskd/client` and `taskd/worker`'),
+      rival('BullMQ', 'bullmq.', '`bullmq`, which has not loaded its Redis client yet'),
+    ],
   },
   {
     title: 'Jobs',

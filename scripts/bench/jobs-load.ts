@@ -7,7 +7,7 @@
  * Prints one line of JSON: { runsPerSec, startP50ms, startP99ms, completed }. With SERVER_PID, also `cpuUsPerRun`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { libraryOf } from './clone-library.js';
+import { libraryOf } from '../support/library.js';
 import { measuredPhase } from './closed-loop.js';
 import { treeCpuUs } from './cpu-time.js';
 import { endWithParent } from './load-child.js';
@@ -17,7 +17,7 @@ endWithParent();
 const [clone, server, app, ...numbers] = process.argv.slice(2) as [string, string, string, ...string[]];
 const [concurrency, seconds, lightSeconds, computeMs] = numbers.map(Number) as [number, number, number, number];
 const pids = numbers[4] === undefined ? [] : [Number(numbers[4]), process.pid];
-const { TaskdClient, Worker } = await libraryOf(clone);
+const { TaskdClient, Worker } = libraryOf(clone);
 
 let onEnd: (args: { at?: number }) => void = () => {};
 const client = new TaskdClient({ servers: [server] });

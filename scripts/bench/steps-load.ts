@@ -4,7 +4,7 @@
  * Prints its `StepsFigures` as one line of JSON. Without SERVER_PID, it leaves out the CPU time.
  */
 import type { ProcessorContext } from '../../src/worker/worker.js';
-import { libraryOf } from './clone-library.js';
+import { libraryOf } from '../support/library.js';
 import { treeCpuUs } from './cpu-time.js';
 import { endWithParent } from './load-child.js';
 import { increment, measureSteps, valueOfRun } from './steps-figures.js';
@@ -12,7 +12,7 @@ import { increment, measureSteps, valueOfRun } from './steps-figures.js';
 endWithParent();
 const [clone, servers, app, ...numbers] = process.argv.slice(2) as [string, string, string, ...string[]];
 const [slots, seconds, pid] = numbers.map(Number) as [number, number, number?];
-const { TaskdClient, Worker } = await libraryOf(clone);
+const { TaskdClient, Worker } = libraryOf(clone);
 
 async function three(n: number, { step }: ProcessorContext): Promise<number> {
   const a = await step('a', () => increment(n));

@@ -2,9 +2,9 @@
 /**
  * Writes the type declarations for users of the package, one copy per module system. TypeScript decides by the nearest
  * package.json whether a declaration is for CommonJS or ESM, so programs that use require() need a separate copy, in
- * build/commonjs/. The code is not duplicated: the scripts in that folder load the ES modules of build/src/.
+ * build/commonjs/. The code is not duplicated: the scripts in that folder load the ES modules of build/bundle/.
  */
-const { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } = require('node:fs');
+const { mkdirSync, readFileSync, rmSync, writeFileSync } = require('node:fs');
 const { dirname, join, relative, resolve, sep } = require('node:path');
 
 /**
@@ -32,10 +32,9 @@ function write(path, text) {
 /** The compiler writes all declarations to build/types/. Only those that an entry point imports are published. */
 function publishTypes() {
   const declarations = resolve('build', 'types', 'src');
-  const modules = resolve('build', 'src');
+  const modules = resolve('build', 'bundle');
   const commonjs = resolve('build', 'commonjs');
   rmSync(commonjs, { recursive: true, force: true });
-  for (const name of readdirSync(modules, { recursive: true })) if (name.endsWith('.d.ts')) rmSync(join(modules, name));
 
   const entries = Object.values(JSON.parse(readFileSync('package.json', 'utf8')).exports)
     .filter((entry) => entry.import !== undefined)

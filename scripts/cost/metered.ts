@@ -5,8 +5,8 @@
  */
 import { join } from 'node:path';
 import { GCProfiler, getHeapStatistics } from 'node:v8';
-import { libraryOf } from '../bench/clone-library.js';
 import { mainThreadCpuUs } from '../bench/cpu-time.js';
+import { libraryOf } from '../support/library.js';
 import { app, type Load, loads, processor } from './loads.js';
 import type { Use } from './verdict.js';
 
@@ -22,7 +22,7 @@ async function startServer(): Promise<undefined> {
 
 /** Resolves with a function that does one turn. */
 async function startLoad({ inFlight, turnRuns, open }: Load): Promise<() => Promise<unknown>> {
-  const { TaskdClient, Worker } = await libraryOf(build);
+  const { TaskdClient, Worker } = libraryOf(build);
   const { work, run } = await open(new TaskdClient({ servers: rest }));
   await new Worker({ servers: rest, app, slots: inFlight, processors: { [processor]: work } }).start();
   let next = 0;

@@ -1,5 +1,5 @@
 /** Makes the package `taskd-client`: the part of the built `taskd` that its four entry points need, at the same paths. */
-import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { root } from '../support/programs.js';
 
@@ -8,15 +8,13 @@ const { dirname, join, relative } = posix;
 interface Manifest extends Record<string, unknown> {
   readonly exports: Record<string, Record<'import' | 'require', { types: string; default: string }>>;
   readonly typesVersions: { '*': Record<string, string[]> };
-  readonly dependencies: Record<string, string>;
 }
 
 const entries = ['client', 'discovery', 'outbox', 'worker'];
-const dependencies = ['protobufjs'];
 
 const imported = /(?:^(?:import|export|\}).* from |^import |\bimport\()['"]([^'"]+)['"]/gm;
-/** The script of a thread or process. This also matches examples in messages, whose files don't exist. */
-const started = /new URL\('(\.[^']+\.js)', import\.meta\.url\)/g;
+/** The script of a thread or process. */
+const started = /new URL\("(\.[^"]+\.js)", import\.meta\.url\)/g;
 
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
@@ -24,17 +22,16 @@ function pick<V>(from: Record<string, V>, keys: readonly string[]): Record<strin
   return Object.fromEntries(keys.map((key) => [key, from[key]!]));
 }
 
-/** The files that a script or a declaration needs. Throws if it needs a package that `taskd-client` doesn't have. */
+/** The files that a script or a declaration needs. Throws if it needs a package. */
 function neededBy(path: string): string[] {
   const text = read(path);
-  const scripts = [...text.matchAll(started)].map(([, name]) => join(dirname(path), name!));
-  const files = scripts.filter((script) => existsSync(join(root, script)));
+  const files = [...text.matchAll(started)].map(([, name]) => join(dirname(path), name!));
   for (const [, name = ''] of text.matchAll(imported)) {
     if (name.startsWith('.')) {
       files.push(join(dirname(path), path.endsWith('.d.ts') ? name.replace(/\.js$/, '.d.ts') : name));
-    } else if (!name.startsWith('node:') && !dependencies.includes(name.split('/')[0]!)) {
-      const limit = `taskd-client depends only on ${dependencies.join(' and ')}`;
-      throw new Error(`${path} imports ${name}, but ${limit}: move that code to a file that only the server imports`);
+    } else if (!name.startsWith('node:')) {
+      const remedy = 'move that code to a file that only the server imports';
+      throw new Error(`${path} imports ${name}, but taskd-client has no dependencies: ${remedy}`);
     }
   }
   return files;
@@ -45,14 +42,14 @@ export function writeClientPackage(folder: string): void {
   const whole = JSON.parse(read('package.json')) as Manifest;
   const subpaths = entries.map((name) => `./${name}`);
   const exports = pick(whole.exports, subpaths);
-  const files = new Set(['LICENSE', 'build/commonjs/package.json']);
+  const files = new Set(['LICENSE', 'build/bundle/protobufjs-LICENSE', 'build/commonjs/package.json']);
   for (const { import: esm, require: commonjs } of Object.values(exports)) {
     files.add(join(esm.default)).add(join(commonjs.default)).add(join(commonjs.types));
   }
   for (const path of files) {
     for (const needed of neededBy(path)) files.add(needed);
     mkdirSync(join(folder, dirname(path)), { recursive: true });
-    // Source maps and their sources would double the size. The code keeps its names and comments.
+    // Source maps and their sources would double the size. The code keeps its names.
     writeFileSync(join(folder, path), read(path).replace(/^\/\/# sourceMappingURL=.*$/m, ''));
   }
   // An ES module can import from CommonJS, so one copy of the declarations serves both module systems.
@@ -70,7 +67,6 @@ export function writeClientPackage(folder: string): void {
     types: client.require.types,
     exports: { '.': client, ...exports, './package.json': './package.json' },
     typesVersions: { '*': pick(whole.typesVersions['*'], entries) },
-    dependencies: pick(whole.dependencies, dependencies),
     peerDependencies: { '@types/node': '*' },
     peerDependenciesMeta: { '@types/node': { optional: true } },
   };

@@ -15,8 +15,8 @@ export interface Product {
 }
 
 const isWindows = process.platform === 'win32';
-const clientPackagesMax = 4;
-const clientBytesMax = 12_000_000;
+const clientPackagesMax = 1;
+const clientBytesMax = 7_000_000;
 
 function npmPack(folder: string, out: string): Promise<string> {
   return run(folder, 'npm', 'pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', out);

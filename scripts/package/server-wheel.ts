@@ -5,17 +5,8 @@ import { join } from 'node:path';
 import { root } from '../support/programs.js';
 import { installOptions, run } from './tools.js';
 
-/** The programs start threads and processes from build/src, and the test server is there too. */
-const parts = [
-  'bin',
-  'build/console',
-  'build/src',
-  'build/taskctl',
-  'build/taskd',
-  'package.json',
-  'package-lock.json',
-];
-const unused = /\.[cm]?[jt]s\.map$|\.d\.[cm]?ts$|[\\/]runtime[\\/]sim$/;
+const parts = ['bin', 'build/bundle', 'build/console', 'package.json', 'package-lock.json'];
+const unused = /\.[cm]?[jt]s\.map$|\.d\.[cm]?ts$/;
 
 const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
 

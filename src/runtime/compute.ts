@@ -1,6 +1,9 @@
 /** A pure function of bytes. Its module must import little, because a second thread loads it too. */
 export interface Computation {
-  /** The `import.meta.url` of the module that exports `run` under the function's own name. */
+  /**
+   * The URL of the module that exports `run` under the function's own name. Write it as `new URL(…, import.meta.url)`,
+   * which the bundle corrects.
+   */
   readonly module: string;
   /** Must not keep its inputs, nor return a view of them. Each input keeps an alignment of up to 8 bytes. */
   readonly run: (...inputs: Uint8Array[]) => Uint8Array;

@@ -7,8 +7,8 @@ import { temporaryFolder } from '../support/broker-node.js';
 import t from '../support/tap.js';
 
 const program = `
-const { TaskdClient } = require('./build/src/client/client.js');
-const { Worker } = require('./build/src/worker/worker.js');
+const { TaskdClient } = require('taskd/client');
+const { Worker } = require('taskd/worker');
 const servers = process.argv[2];
 (async () => {
   const spans = require('./build/test/support/tracer.js').registerTracer();
@@ -35,3 +35,13 @@ t.test('a worker that is bundled as CommonJS works, and says what it lacks', asy
   t.match(stdout, /^done process p\nrunIn needs .* mark taskd or taskd-client as external .*\n$/);
   t.notMatch(stderr, /the watchdog thread is not running/);
 });
+
+t.test(
+  "each entry point loads as the first, although taskd's bundle has changed the order of the modules",
+  async (t) => {
+    for (const entry of ['client', 'discovery', 'outbox', 'server', 'testing', 'worker']) {
+      const argv = ['--print', `Object.values(require('taskd/${entry}')).includes(undefined)`];
+      t.match(await promisify(execFile)(process.execPath, argv, { cwd: root }), { stdout: /^false\n$/ }, entry);
+    }
+  },
+);

@@ -5,17 +5,17 @@ import { temporaryFolder } from '../support/broker-node.js';
 import t from '../support/tap.js';
 
 function install(folder: string): void {
-  for (const path of ['bin', 'package.json', 'build/taskd', 'build/console']) {
+  for (const path of ['bin', 'package.json', 'build/bundle', 'build/console']) {
     cpSync(join(root, path), join(folder, path), { recursive: true });
   }
-  for (const path of ['node_modules', 'build/src']) symlinkSync(join(root, path), join(folder, path));
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
 }
 
 async function start(folder: string): Promise<{ program: Program; url: string }> {
   const port = await freePort();
   const argv = ['standalone', '--data', join(folder, 'data'), '--port', '0', '--admin-port', String(port)];
-  // Under coverage, the launcher would not run the bundle.
-  const environment = { NODE_V8_COVERAGE: '' };
+  // A user's tests may start the server under coverage. An installed package has no modules to run instead of the bundle.
+  const environment = { NODE_V8_COVERAGE: join(folder, 'coverage') };
   const { program } = await startTaskd(argv, environment, join(folder, 'bin', 'taskd.cjs'));
   return { program, url: `http://127.0.0.1:${port}` };
 }
@@ -25,7 +25,7 @@ t.test('a running server needs none of the files that an install replaces', asyn
   install(folder);
   const { program, url } = await start(folder);
   t.teardown(() => program.stop('SIGKILL'));
-  for (const path of ['build/taskd', 'build/console']) rmSync(join(folder, path), { recursive: true });
+  for (const path of ['build/bundle', 'build/console']) rmSync(join(folder, path), { recursive: true });
   for (const path of ['/api/v1/topics', '/metrics', '/']) t.equal((await fetch(url + path)).status, 200, path);
   t.equal((await program.stop()).code, 0);
 });

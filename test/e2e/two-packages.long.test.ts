@@ -1,29 +1,29 @@
 /** One program loads both `taskd` (whole) and `taskd-client` (light). */
-import { symlinkSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { writeClientPackage } from '../../scripts/package/client-package.js';
-import { root } from '../../scripts/support/programs.js';
 import { silentLogger as logger } from '../../src/base/logger.js';
-import * as clientEntry from '../../src/client/client.js';
+import type * as clientEntry from '../../src/client/client.js';
 import { Examination } from '../../src/client/consumer/examination.js';
-import * as outboxEntry from '../../src/client/outbox/outbox.js';
-import * as discoveryEntry from '../../src/discovery/discovery.js';
+import type * as outboxEntry from '../../src/client/outbox/outbox.js';
+import type * as discoveryEntry from '../../src/discovery/discovery.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
-import { runProcessor, startTestServer } from '../../src/worker/testing.js';
-import * as workerEntry from '../../src/worker/worker.js';
+import type * as testingEntry from '../../src/worker/testing.js';
+import type * as workerEntry from '../../src/worker/worker.js';
 import t from '../support/tap.js';
 import { makeProject, typeCheck } from '../support/typescript-project.js';
 
 const { folder, remove } = makeProject();
 process.once('exit', remove);
 writeClientPackage(join(folder, 'node_modules', 'taskd-client'));
-symlinkSync(join(root, 'node_modules', 'protobufjs'), join(folder, 'node_modules', 'protobufjs'));
 const load = createRequire(join(folder, 'program.js'));
 
-const whole = { ...clientEntry, ...discoveryEntry, ...outboxEntry, ...workerEntry };
+type Library = typeof clientEntry & typeof discoveryEntry & typeof outboxEntry & typeof workerEntry;
 const entries = ['client', 'discovery', 'outbox', 'worker'];
-const light: typeof whole = Object.assign({}, ...entries.map((name) => load(`taskd-client/${name}`)));
+const libraryOf = (name: string): Library => Object.assign({}, ...entries.map((entry) => load(`${name}/${entry}`)));
+const [whole, light] = [libraryOf('taskd'), libraryOf('taskd-client')];
+const { runProcessor, startTestServer }: typeof testingEntry = load('taskd/testing');
 
 type Class = new () => object;
 const classesOf = (exports: object): [string, Class][] =>
@@ -67,9 +67,10 @@ t.test('a picker is known to both, and a copy that is loaded again can register 
 });
 
 t.test('the consumers of both take turns after a crash', async (t) => {
-  const built = './node_modules/taskd-client/build/src';
-  const runtime = load(`${built}/runtime/node/node-runtime.js`).nodeRuntime(logger);
-  t.equal(load(`${built}/client/consumer/examination.js`).Examination.of(runtime), Examination.of(nodeRuntime(logger)));
+  // No package exports this class.
+  const copy = await import(new URL('../../src/client/consumer/examination.js?copy', import.meta.url).href);
+  t.not(copy.Examination, Examination);
+  t.equal(copy.Examination.of(nodeRuntime(logger)), Examination.of(nodeRuntime(logger)));
 });
 
 const processorFile = `

@@ -1,5 +1,7 @@
 import { writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { readConfig } from '../../src/programs/hosting/config.js';
@@ -72,6 +74,24 @@ t.test('a server uses the strategies of its plugins', async (t) => {
     state: 'READY',
     waitReason: { code: 'strategy', error: /name the module that defines this strategy in --plugin/ },
   });
+});
+
+t.test("a plugin that imports taskd knows the server's pickers", async (t) => {
+  const folder = temporaryFolder(t);
+  const library = pathToFileURL(createRequire(import.meta.url).resolve('taskd/discovery'));
+  const code = `import { pickerNamed } from '${library}';
+    export default ({ registerPicker }) => registerPicker('twin', (deps) => pickerNamed('fill-first', deps));`;
+  const plugins = [join(root, 'examples', 'extending', 'fill-first.mjs'), write(folder, 'twin.mjs', code)];
+  const { program, listen: servers } = await startTaskd([...standalone(folder), '--plugin', plugins.join()]);
+  const client = new TaskdClient({ servers });
+  const worker = new Worker({ servers, app: 'app', processors: { p: () => 'done' } });
+  t.teardown(async () => {
+    await Promise.all([worker.stop(), client.close()]);
+    await program.stop('SIGKILL');
+  });
+  await worker.start();
+  const { id } = await client.runs.submit('app', { processor: 'p', strategy: 'plugin:twin' });
+  t.equal((await client.runs.result(id)).value, 'done');
 });
 
 t.test('a missing plugin stops the start', async (t) => {

@@ -38,7 +38,7 @@ t.test('no entry imports the types of the generated messages', (t) => {
         else t.match(from, /^node:/, `${path} needs ${from}`);
       }
     };
-    visit(join(root, 'build', 'src', `${entry}.d.ts`));
+    visit(join(root, 'build', 'bundle', `${entry}.d.ts`));
     t.same(
       [...seen].filter((path) => path.includes('/wire/')),
       [],

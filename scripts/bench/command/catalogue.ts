@@ -353,6 +353,14 @@ export const contributorBenchmarks: Catalogue = {
       base: { value: clone, help: 'also measures this built clone, in turns', notWith: ['partitions'] },
     },
   },
+  import: {
+    summary: 'the CPU time to import the client and the worker',
+    flags: {
+      starts: { value: count, default: 21, help: 'each figure is the median of N processes' },
+      base: { value: clone, help: 'also measures this built clone, in turns' },
+      peer: { value: oneOf('bullmq'), help: 'also measures BullMQ' },
+    },
+  },
   logs: {
     summary: 'the time from submit to start beside a run that logs 10 MB/s',
     flags: {

@@ -5,9 +5,6 @@
  * A number above the range of a `uint32` field is written as 2^32 - 1. protobufjs would keep its low 32 bits, so that 50
  * days became 7 hours, and partition 2^32 became partition 0. The receiver then applies its own limit. Throwing is no
  * option, because measured values, such as the duration of an attempt, must never keep a message from being sent.
- *
- * An application may use the same protobufjs module with settings of its own. So this file changes nothing in the
- * module: it has subclasses, and its own copies of the settings.
  */
 
 import protobufjs from 'protobufjs/minimal.js';

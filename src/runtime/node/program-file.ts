@@ -18,10 +18,11 @@ export function programFile(file: string | URL): string {
 }
 
 /**
- * Returns the URL of a script of the library. Throws INVALID if the library is bundled, and names `feature` then.
+ * Returns the URL of a script of the library. Throws INVALID if a user has bundled it, and names `feature` then.
  *
- * `locate` returns `new URL('./name.js', import.meta.url)`, because tracers of files look for this form. In a bundle, that
- * throws, or names no file, or a copy without its imports. So the URL must end with `path`, the script's place in src/.
+ * `locate` returns `new URL('./name.js', import.meta.url)`, because tracers of files look for this form. In a user's
+ * bundle, that throws, or names no file, or a copy without its imports. So the URL must end with `path`, the script's place
+ * in src/ and in taskd's own bundle.
  */
 export function libraryScript(feature: string, path: string, locate: () => URL): URL {
   try {

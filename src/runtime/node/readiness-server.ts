@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http';
 
 /** Answers `/readyz` with 200 or 503. Without `host`, listens on all addresses. Resolves with a function that closes it. */
 export async function serveReadiness(
@@ -7,6 +6,8 @@ export async function serveReadiness(
   host: string | undefined,
   isReady: () => boolean,
 ): Promise<() => void> {
+  // An import would load HTTP at the start of every worker.
+  const { createServer } = process.getBuiltinModule('node:http');
   const server = createServer(({ url = '' }, response) => {
     response.setHeader('content-type', 'text/plain');
     if (url.split('?', 1)[0] !== '/readyz') response.writeHead(404).end('not found: ask for /readyz\n');

@@ -14,7 +14,7 @@ from typing import Literal, NoReturn
 
 from ._errors import TaskdError
 
-TEST_SERVER = "build/src/embedded/test-server.js"
+TEST_SERVER = "build/bundle/embedded/test-server.js"
 _INSTALL = "install the server's wheel by its path (see docs/install.md)"
 
 

@@ -35,4 +35,4 @@ function signGroup(entries: Uint8Array, positions: Uint32Array, first: number): 
   }
 }
 
-export const entryScan: Computation = { module: import.meta.url, run: scanEntries };
+export const entryScan: Computation = { module: new URL('./entry-scan.js', import.meta.url).href, run: scanEntries };
