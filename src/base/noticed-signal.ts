@@ -37,7 +37,8 @@ export function abortAndWatch(controller: AbortController, reason: Error, onNoti
     removeEventListener.apply(signal, given);
   };
   Object.defineProperties(signal, {
-    aborted: { configurable: true, get: () => notice(true) },
+    // Deno's `abort` reads this first, and does nothing if it is true.
+    aborted: { configurable: true, get: () => peekReason(signal) !== undefined && notice(true) },
     reason: { configurable: true, get: readReason },
     throwIfAborted: { configurable: true, writable: true, value: throwIfAborted },
     removeEventListener: { configurable: true, writable: true, value: remove },

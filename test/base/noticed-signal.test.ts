@@ -69,3 +69,16 @@ t.test("taskd's own reads and a second abort do not count", async (t) => {
   t.equal(wasNoticed(controller.signal), false);
   t.equal(controller.signal.reason, reason);
 });
+
+t.test("an abort that first reads `aborted`, as Deno's does, still calls the listeners", async (t) => {
+  class CheckingController extends AbortController {
+    override abort(reason: unknown): void {
+      if (!this.signal.aborted) super.abort(reason);
+    }
+  }
+  const controller = new CheckingController();
+  let calls = 0;
+  controller.signal.addEventListener('abort', () => calls++);
+  abortAndWatch(controller, new Error('stop'));
+  t.strictSame([calls, wasNoticed(controller.signal)], [1, false]);
+});

@@ -4,7 +4,7 @@ import t from '../support/tap.js';
 
 t.jobs = 2;
 
-for (const name of ['bun', 'bun-compiled', 'esbuild-esm', 'esbuild-cjs']) {
+for (const name of ['bun', 'bun-compiled', 'deno', 'esbuild-esm', 'esbuild-cjs']) {
   t.test(`${name}: TLS, a flow, the watchdog and a drain work, and the program ends`, async (t) => {
     const folder = temporaryFolder(t);
     await createProject(folder);
