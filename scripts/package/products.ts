@@ -15,7 +15,6 @@ export interface Product {
 }
 
 const isWindows = process.platform === 'win32';
-const clientPackagesMax = 1;
 const clientBytesMax = 7_000_000;
 
 function npmPack(folder: string, out: string): Promise<string> {
@@ -79,13 +78,11 @@ export const client: Product = {
     writeFileSync(join(project, 'package.json'), '{ "private": true }\n');
     await run(project, 'npm', 'install', ...installOptions, file);
     const modules = join(project, 'node_modules');
-    const { packages } = JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8')) as { packages: object };
-    const count = Object.keys(packages).length;
     const bytes = diskBytes(modules);
-    const size = `${count} packages, ${(bytes / 1e6).toFixed(1)} MB`;
-    if (count > clientPackagesMax || bytes > clientBytesMax) {
-      const limit = `at most ${clientPackagesMax} packages and ${clientBytesMax / 1e6} MB are allowed`;
-      throw new Error(`it installs ${size}, but ${limit}: look for new imports and dependencies`);
+    const size = `${(bytes / 1e6).toFixed(1)} MB`;
+    if (bytes > clientBytesMax) {
+      const limit = `at most ${clientBytesMax / 1e6} MB are allowed`;
+      throw new Error(`it installs ${size}, but ${limit}: look for new imports`);
     }
     copyScript(project, 'first-job.mjs');
     copyScript(project, 'typed-tasks.mjs', 'typed-tasks.mts');

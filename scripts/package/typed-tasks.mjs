@@ -22,10 +22,10 @@ const digest = task({
 });
 
 const servers = process.argv.slice(2);
-const worker = new Worker({ servers, tasks: [send, digest] });
-await worker.start();
 const client = new TaskdClient({ servers });
 assert.deepEqual((await client.jobs.sync('mail', [send, digest])).created, ['digest']);
+const worker = new Worker({ servers, tasks: [send, digest] });
+await worker.start();
 
 const mail = { tenant: 'acme', to: 'ada@example.com' };
 const { id } = await client.submit(send, mail, { delayMs: 60_000 });
