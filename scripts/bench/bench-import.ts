@@ -19,7 +19,11 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   const sides = new Map([['', () => cpuMs(root, library)]]);
   const { base } = args;
   if (typeof base === 'string') sides.set('base.', () => cpuMs(resolve(base), library));
-  for (const peer of peersOf(args)) sides.set(`${peer}.`, () => cpuMs(join(root, 'scripts', 'peers'), [peer]));
+  if (peersOf(args).includes('bullmq')) {
+    const peers = join(root, 'scripts', 'peers');
+    sides.set('bullmq.', () => cpuMs(peers, ['bullmq']));
+    sides.set('bullmq.ioredis.', () => cpuMs(peers, ['bullmq', 'ioredis']));
+  }
   const samples = new Map([...sides.keys()].map((prefix) => [prefix, [] as number[]]));
   for (let i = 0; i < starts; i++) {
     const bareMs = cpuMs(root, []);

@@ -250,12 +250,15 @@ export const sections: readonly Section[] = [
     title: 'Importing the library',
     commands: { '': 'import --peer bullmq' },
     ownRounds: 'Medians of 21 processes for each side, in turns',
-    load: 'A new process imports the library. The CPU time of a process that imports nothing is subtracted.',
+    load:
+      'A new process imports the library. The CPU time of a process that imports nothing is subtracted. The order ' +
+      'depends on the version of Node.js: on version 20, taskd needs the least.',
     columns: { importCpuMs: 'CPU ms' },
     termsHeading: 'imports',
     sides: () => [
       taskd('`taskd/client` and `taskd/worker`'),
-      rival('BullMQ', 'bullmq.', '`bullmq`, which has not loaded its Redis client yet'),
+      rival('BullMQ alone', 'bullmq.', '`bullmq`, which loads its Redis client later'),
+      rival('BullMQ with its Redis client', 'bullmq.ioredis.', '`bullmq` and `ioredis`'),
     ],
   },
   {
