@@ -95,7 +95,8 @@ export class DispatchSender {
       line.delete(entry);
     }
     if (line.size === 0) this.#lines.delete(session);
-    session.flush();
+    // One read completes many dispatches, and they should share a frame.
+    this.#runtime.clock.defer(() => session.flush());
   }
 
   /** Sends a dispatch that had to wait, unless its session or its lease has ended meanwhile. */

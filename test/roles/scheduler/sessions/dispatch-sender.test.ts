@@ -33,6 +33,29 @@ async function sentAfter(readMs: number): Promise<string> {
   return sent.join(', ');
 }
 
+t.test('the dispatches of one log read leave in one frame', async (t) => {
+  const clock = new ManualClock();
+  let frame: number[] = [];
+  const frames: number[][] = [];
+  const session = {
+    dispatch: ({ run }: DispatchEffect) => frame.push(run),
+    flush() {
+      if (frame.length > 0) frames.push(frame);
+      frame = [];
+    },
+  };
+  const driver = {
+    sessions: { find: () => session },
+    records: { at: async () => ({}) },
+    core: { leaseOf: () => 'running' },
+  };
+  const jobs = { withResults: async () => null };
+  const sender = new DispatchSender({ clock } as never, driver as never, jobs, () => {});
+  for (const run of [1, 2, 3]) sender.dispatch(session as never, { run, token: run } as DispatchEffect);
+  await clock.settle();
+  t.same(frames, [[1, 2, 3]]);
+});
+
 t.test('dispatches keep their order, unless a log read is slow', async (t) => {
   t.equal(await sentAfter(100), '1, 2, 4, cancel 4, awaited 2');
   t.equal(await sentAfter(2_000), '2, 4, cancel 4, awaited 2, 1');
