@@ -111,11 +111,17 @@ export interface BlockContent {
   readonly expired: { readonly bytes: Uint8Array; readonly summary: ExpiredSummary } | undefined;
 }
 
+/** Many small pieces are cheaper to write as one. A copy of large ones would only bring the next garbage collection nearer. */
+function joinedIfSmall(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+  const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
+  return bytes < pieces.length * 16 * 1024 ? [Buffer.concat(pieces)] : pieces;
+}
+
 export function encodeBlock(content: BlockContent, fields: HeadFields): EncodedBlock {
   const { entries, index, times, details, state, expired } = content;
   const indexed = encodeIndex(index);
   const lookup = content.lookup.encode();
-  const body = [entries, indexed, times, lookup, Buffer.concat(details), state ?? new Uint8Array(0)];
+  const body = [entries, indexed, times, lookup, ...joinedIfSmall(details), state ?? new Uint8Array(0)];
   if (expired !== undefined) body.push(expired.bytes);
   const head: BlockHead = {
     ...fields,
