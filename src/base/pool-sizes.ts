@@ -37,7 +37,7 @@ type TransitPool =
   | 'historyBatch'
   | 'logReads'
   | 'garbage';
-type CachePool = 'historyIndexes' | 'historyBlock' | 'recentOutput' | 'httpWorkers';
+type CachePool = 'historyIndexes' | 'historyBlock' | 'recentOutput' | 'freshPayloads' | 'httpWorkers';
 export type PoolName = TransitPool | CachePool;
 
 export const transitPools: Readonly<Record<TransitPool, Size>> = {
@@ -71,6 +71,7 @@ export const cachePools: Readonly<Record<CachePool, Size>> = {
   // The details in the history's open block.
   historyBlock: [2, 16 * MIB],
   recentOutput: [1, 8 * MIB],
+  freshPayloads: [1, 16 * MIB],
   httpWorkers: [4, 40 * MIB],
 };
 

@@ -6,6 +6,8 @@ export const artifactBytesMax: number = 5 * 1024 * MIB;
 export const transferBytesMax: number = 4 * MIB;
 /** Maximum number of artifacts that one request uploads or reads. */
 export const transferRangesMax = 256;
+/** Maximum number of concurrent requests for artifacts on one connection. */
+export const peerTransfersMax = 16;
 /** Maximum number of digests in one `findMissing`. */
 export const findMissingMax = 10_000;
 /** Maximum number of digests that a broker asks a scheduler about in one request. */

@@ -43,6 +43,10 @@ function wholePayload(bytes: Uint8Array, inline: Uint8Array | undefined): Uint8A
   return asShown(payload.subarray(0, splitPayload(payload).body.length), payload);
 }
 
+function unlessTooLarge(error: unknown): undefined {
+  if (!isTaskdError(error, ErrorCode.TOO_LARGE)) throw error;
+}
+
 export interface StoredPayload {
   readonly app: string;
   readonly digest: string;
@@ -139,14 +143,17 @@ export class LargePayloads {
     app: string,
     text: string | undefined,
     limitMs: number = Number.POSITIVE_INFINITY,
-    through: LoadThrough = (_, load) => load(),
+    through?: LoadThrough,
   ): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined> {
     if (text === undefined) return undefined;
     try {
       const transfers = this.#transfers.within(limitMs);
+      const load = (): Promise<Uint8Array> => transfers.load(app, text, this.loadedBytesMax);
+      // Only `through` needs the size beforehand.
+      const bytes = through === undefined ? await load().catch(unlessTooLarge) : undefined;
+      if (bytes !== undefined) return { bytes };
       const info = await transfers.stat(app, parseDigest(text));
-      const load = (): Promise<Uint8Array> => transfers.load(app, text, info.size);
-      if (info.size <= this.loadedBytesMax)
+      if (through !== undefined && info.size <= this.loadedBytesMax)
         return { bytes: await through({ app, digest: text, size: info.size }, load) };
       const first = await transfers.read(app, info, 0, historyPayloadBytesMax).next();
       return { bytes: first.value as Uint8Array, fullBytes: info.size };

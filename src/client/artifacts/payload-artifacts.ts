@@ -18,7 +18,8 @@ export async function storePayload(
   const digest = await store(parts?.body ?? payload);
   if (parts === undefined) return { digest, trailer: null };
   const hidden = Array.from(digestsIn(parts.trailer), (hex) => `sha256:${hex}`);
-  if (hidden.length <= 1) return { digest, trailer: parts.trailer };
+  // A view would keep the whole payload in memory.
+  if (hidden.length <= 1) return { digest, trailer: new Uint8Array(parts.trailer) };
   // A record has no room for any number of digests. An artifact that lists them keeps them just as long.
   const list = await store(Buffer.from(hidden.join('\n')));
   return { digest, trailer: joinPayload('', codecTypes(isCodedBytes(parts.trailer), [list])) };

@@ -1,15 +1,21 @@
 /**
  * Moves the bytes of artifacts between a client and the broker. Every request is safe to repeat, so a lost connection
  * or a restart of the broker only delays a transfer.
+ *
+ * The payloads that are stored or loaded in one turn share requests. The broker then syncs its folder, asks its replicas
+ * and writes its log once for all of them, and their runs stay together in the batches that follow.
  */
 
+import { BoundedMap } from '../../base/bounded-map.js';
 import { digestBytes, digestOf, digestsIn, formatDigest, hexOf, newHasher, parseDigest } from '../../base/digest.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { deliveryTimeoutMs } from '../../base/limits.js';
+import { MemoryPool, type Reservation } from '../../base/memory-pool.js';
 import { Deadline, type Limit } from '../../link/deadline.js';
 import type { TopicDirectory } from '../../link/topic-directory.js';
-import { findMissingMax, transferBytesMax, transferRangesMax } from '../../model/artifact-limits.js';
+import { findMissingMax, peerTransfersMax, transferBytesMax, transferRangesMax } from '../../model/artifact-limits.js';
+import type { Caller } from '../../net/rpc/caller.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import {
   addArtifactFolder,
@@ -20,6 +26,8 @@ import {
   verifyArtifacts,
 } from '../../net/wire/methods.js';
 import { type Paging, pageSize } from '../../runtime/paging.js';
+import { orAfter } from '../../runtime/waiting.js';
+import { SharedRequests } from './shared-requests.js';
 import { UploadProgress } from './upload-progress.js';
 
 /** As `keepMs`: the broker's usual lease is enough. */
@@ -28,6 +36,13 @@ export const usualKeepMs = 0;
 const partBytes = 1024 * 1024;
 /** Maximum number of concurrent requests per transfer. */
 export const inFlightMax = 4;
+/** The first request of a load reads at least this much, and learns the size. */
+const firstBytesMin = 256 * 1024;
+/** How many of its latest payloads a client remembers, so that it doesn't send the same content again. */
+const rememberedMax = 1_024;
+
+/** The requests on each connection. A broker refuses those beyond `peerTransfersMax`, and their bytes would be sent twice. */
+const turns = new WeakMap<Caller, MemoryPool>();
 
 export type ArtifactBrokers = Pick<TopicDirectory, 'anyBroker' | 'localClock'> & Paging;
 
@@ -65,19 +80,44 @@ export function groupsOf<T extends Sized>(items: readonly T[]): T[][] {
   return groups;
 }
 
+interface Content {
+  readonly digest: Uint8Array;
+  readonly bytes: Uint8Array;
+}
+
+/** An artifact's size, and its first bytes. */
+interface Beginning {
+  readonly size: number;
+  readonly bytes: Uint8Array;
+}
+
+/** What `Transfers` has in common with the results of its `within`. */
+interface Shared {
+  readonly puts: SharedRequests<Content, undefined>;
+  readonly gets: SharedRequests<Uint8Array, Beginning>;
+  /** The end of the first upload of each recent payload, by app and digest. */
+  readonly stored: BoundedMap<string, Promise<void>>;
+}
+
 export class Transfers {
   readonly #brokers: ArtifactBrokers;
   readonly #withinMs: number;
+  readonly #shared: Shared;
 
   /** A transfer fails after `withinMs` without progress, unless its caller passes a deadline. */
-  constructor(brokers: ArtifactBrokers, withinMs: number = deliveryTimeoutMs) {
+  constructor(brokers: ArtifactBrokers, withinMs: number = deliveryTimeoutMs, shared?: Shared) {
     this.#withinMs = withinMs;
     this.#brokers = brokers;
+    this.#shared = shared ?? {
+      puts: new SharedRequests(brokers.localClock, partBytes, (...request) => this.#putPayloads(...request)),
+      gets: new SharedRequests(brokers.localClock, transferBytesMax, (...request) => this.#getBeginnings(...request)),
+      stored: new BoundedMap(rememberedMax, 'drop oldest'),
+    };
   }
 
   /** Returns transfers whose limit is at most `limitMs`. */
   within(limitMs: number): Transfers {
-    return new Transfers(this.#brokers, Math.min(limitMs, this.#withinMs));
+    return new Transfers(this.#brokers, Math.min(limitMs, this.#withinMs), this.#shared);
   }
 
   #deadline(): Deadline {
@@ -134,12 +174,27 @@ export class Transfers {
     return sentBytes;
   }
 
-  /** Uploads a run's large arguments or large result as an artifact, and returns the artifact's digest as text. */
+  /**
+   * Uploads a run's large arguments or large result as an artifact, and returns the artifact's digest as text. Most
+   * payloads are new, so one that fits into a request is sent without asking, unless this client has stored it lately.
+   */
   async store(app: string, bytes: Uint8Array, deadline: Deadline = this.#deadline()): Promise<string> {
     const source = bytesSource(bytes);
-    await this.upload(app, [source], usualKeepMs, deadline);
-    if (!digestsIn(bytes).next().done) await this.markText(app, source.digest, deadline);
-    return formatDigest(source.digest);
+    const { digest, size } = source;
+    const text = formatDigest(digest);
+    const key = `${app} ${text}`;
+    const { puts, stored } = this.#shared;
+    const earlier = stored.get(key);
+    // That upload may be in progress. If it is stuck, this one needs time to find out why.
+    if (earlier !== undefined) await orAfter(this.#brokers.localClock, deadline.leftMs / 2, earlier, ignore);
+    const storing =
+      earlier === undefined && size <= partBytes
+        ? puts.add(app, { digest, bytes }, size, deadline).then(() => deadline.renew())
+        : this.upload(app, [source], usualKeepMs, deadline);
+    stored.setNewest(key, earlier ?? storing.then(ignore, ignore));
+    await storing;
+    if (!digestsIn(bytes).next().done) await this.markText(app, digest, deadline);
+    return text;
   }
 
   /**
@@ -151,31 +206,58 @@ export class Transfers {
   }
 
   /** Returns the content of the artifact whose digest is `text`. Rejects with TOO_LARGE if it exceeds `bytesMax`. */
-  async load(app: string, text: string, bytesMax: number): Promise<Uint8Array> {
+  load(app: string, text: string, bytesMax: number): Promise<Uint8Array> {
+    // If the content doesn't match the digest but the broker's copy is now intact, download it once more. The broker
+    // may have repaired its copy from another broker (see `#check`).
+    return this.#loadOnce(app, text, bytesMax).catch((error: unknown) => {
+      if (!isTaskdError(error, ErrorCode.DATA_LOSS) || error.retry !== Retry.SAME) throw error;
+      return this.#loadOnce(app, text, bytesMax);
+    });
+  }
+
+  async #loadOnce(app: string, text: string, bytesMax: number): Promise<Uint8Array> {
     const digest = parseDigest(text);
-    const { size } = await this.stat(app, digest);
+    const { size, bytes: first } = await this.#shared.gets.add(app, digest, firstBytesMin, this.#deadline());
     if (size > bytesMax) {
       throw new TaskdError(
         ErrorCode.TOO_LARGE,
         `${text} has ${size} bytes; at most ${bytesMax} can be read here: pass its digest in the arguments, and fetch it with artifacts.get`,
       );
     }
-    // If the content doesn't match the digest but the broker's copy is now intact, download it once more. The broker
-    // may have repaired its copy from another broker (see `#check`).
-    return this.#loadOnce(app, { digest, size }).catch((error: unknown) => {
-      if (!isTaskdError(error, ErrorCode.DATA_LOSS) || error.retry !== Retry.SAME) throw error;
-      return this.#loadOnce(app, { digest, size });
-    });
+    const bytes = size === first.length ? first : await this.#withRest(app, { digest, size }, first);
+    await this.#check(app, digest, digestOf(bytes));
+    return bytes;
   }
 
-  async #loadOnce(app: string, artifact: Sized): Promise<Uint8Array> {
-    const bytes = Buffer.allocUnsafeSlow(artifact.size);
-    let at = 0;
-    for await (const chunk of this.read(app, artifact)) {
-      bytes.set(chunk, at);
-      at += chunk.length;
-    }
-    return new Uint8Array(bytes.buffer);
+  async #withRest(app: string, artifact: Sized, first: Uint8Array): Promise<Uint8Array> {
+    const bytes = new Uint8Array(Buffer.allocUnsafeSlow(artifact.size).buffer);
+    bytes.set(first);
+    const count = Math.ceil((bytes.length - first.length) / partBytes);
+    const offsets = Array.from({ length: count }, (_, i) => first.length + i * partBytes);
+    await inParallel(offsets, inFlightMax, (offset) => {
+      const ranges = [{ digest: artifact.digest, offset, length: partBytes }];
+      return this.#call(getArtifacts, { app, ranges }, (_, part) => bytes.set(part, offset));
+    });
+    return bytes;
+  }
+
+  #getBeginnings(app: string, digests: readonly Uint8Array[], deadline: Deadline): Promise<Beginning[]> {
+    const length = Math.min(partBytes, Math.floor(transferBytesMax / digests.length));
+    const ranges = digests.map((digest) => ({ digest, length }));
+    const split = ({ artifacts }: taskd.GetArtifactsResponse, payload: Uint8Array): Beginning[] => {
+      let at = 0;
+      return artifacts.map(({ size }) => ({
+        size: size!,
+        bytes: new Uint8Array(payload.subarray(at, (at += Math.min(size!, length)))),
+      }));
+    };
+    return this.#call(getArtifacts, { app, ranges }, split, deadline);
+  }
+
+  #putPayloads(app: string, payloads: readonly Content[], deadline: Deadline): Promise<never[]> {
+    const ranges = payloads.map(({ digest, bytes }) => ({ digest, size: bytes.length, length: bytes.length }));
+    const contents = payloads.map(({ bytes }) => bytes);
+    return this.#call(putArtifacts, { app, ranges, arePayloads: true }, () => [], deadline, contents);
   }
 
   /** Returns the artifact's metadata. If `renews` is true, also renews its lease by reading one byte. */
@@ -309,12 +391,36 @@ export class Transfers {
     payload?: readonly Uint8Array[],
   ): Promise<T> {
     const kind = method.size === 'data' ? 'bulk' : 'calls';
-    return await this.#brokers.anyBroker(kind, limit, (caller, deadlineMs) =>
-      caller
-        .call(method, request, payload === undefined ? { deadlineMs } : { deadlineMs, payload })
-        .then((answer) => use(answer.message, answer.payload)),
+    return await this.#brokers.anyBroker(kind, limit, (caller, leftMs) =>
+      this.#inTurn(caller, leftMs, (deadlineMs) =>
+        caller
+          .call(method, request, payload === undefined ? { deadlineMs } : { deadlineMs, payload })
+          .then((answer) => use(answer.message, answer.payload)),
+      ),
     );
   }
+
+  /** Calls `send` once the connection has room for another request. It gets what is left of `limitMs`. */
+  async #inTurn<T>(caller: Caller, limitMs: number, send: (leftMs: number) => Promise<T>): Promise<T> {
+    const pool = turns.get(caller) ?? new MemoryPool(peerTransfersMax);
+    turns.set(caller, pool);
+    const deadline = new Deadline(this.#brokers.localClock, limitMs);
+    let turn!: Reservation;
+    const granted = new Promise<void>((grant) => (turn = pool.reserve(1, grant)));
+    try {
+      if (!turn.isGranted) await deadline.join(granted, noTurn);
+      return await send(Math.max(1, deadline.leftMs));
+    } finally {
+      turn.release();
+    }
+  }
+}
+
+function ignore(): void {}
+
+function noTurn(): TaskdError {
+  const message = 'earlier transfers of artifacts have not ended in time: check the broker and the network';
+  return new TaskdError(ErrorCode.DEADLINE, message, { retry: Retry.SAME });
 }
 
 async function readExactly(source: Source, offset: number, length: number): Promise<Uint8Array> {

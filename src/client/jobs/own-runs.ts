@@ -8,6 +8,7 @@ export interface OwnRun {
   readonly jobsTopicId: number;
   readonly createdMs: number;
   readonly arguments: Uint8Array;
+  readonly argumentsArtifact: string;
 }
 
 const noBytes = new Uint8Array(0);
@@ -20,14 +21,15 @@ export class OwnRuns {
   /** False from when a limit is reached until the next `take`, so that a client that only submits keeps nothing. */
   #isKeeping = true;
 
-  /** Call this when `record` has created the run `id`. The record's arguments must not change afterwards. */
+  /** Call this when `record`, as it was written, has created the run `id`. The record's arguments must not change afterwards. */
   keep(id: string, { jobsTopicId }: App, stored: Stored, record: taskd.RunSubmit.$Properties): void {
     // A later submission can replace the arguments of a debounced run.
     if (!this.#isKeeping || record.debounce != null) return;
     const given = record.arguments ?? noBytes;
     this.#keptBytes += given.length;
     if (this.#kept.size < keptRunsMax && this.#keptBytes <= keptBytesMax) {
-      this.#kept.set(id, { jobsTopicId, createdMs: stored.appendTimestampMs, arguments: given });
+      const argumentsArtifact = record.argumentsArtifact ?? '';
+      this.#kept.set(id, { jobsTopicId, createdMs: stored.appendTimestampMs, arguments: given, argumentsArtifact });
       return;
     }
     this.clear();

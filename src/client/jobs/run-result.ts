@@ -46,6 +46,7 @@ export async function runResult<V>(
       const ended = outcome?.ended as taskd.RunView | null | undefined;
       if (ended != null && ended.duplicateOf == null && isWhole(ended, own)) {
         ended.arguments = own.arguments;
+        ended.argumentsArtifact = own.argumentsArtifact;
         const whole = runOf(ended);
         return withValue<Ended<V>>(whole, formatOfRun(sources, whole));
       }

@@ -142,7 +142,7 @@ export class Submitter {
       return { id, isDuplicate: true };
     }
     this.#folders.add(app, stored);
-    if (!needsArtifact(record)) this.#own.keep(id, app, stored, record);
+    this.#own.keep(id, app, stored, record);
     return this.#isDating ? { id, createdMs: stored.appendTimestampMs } : { id };
   }
 
@@ -236,7 +236,7 @@ export class Submitter {
     const value = encodeSubmit(ready, app);
     const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value, deadline, needsAnswer(record));
     const submitted = storing
-      .then((stored) => this.#submitted(app, record, stored, deadline))
+      .then((stored) => this.#submitted(app, ready, stored, deadline))
       .catch((error: unknown) => {
         if (!isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
         return this.submit(app.name, record, deadline.sinceMs);
@@ -263,8 +263,14 @@ export class Submitter {
         }
       }
       const { run: parent } = parseRunId(submitted.id);
-      const store = (given: Uint8Array, part: number): Promise<Stored> =>
-        this.#store(app, { arguments: given, parent, part, traceparent: record.traceparent ?? '' }, deadline);
+      const store = async (given: Uint8Array, part: number): Promise<Stored> => {
+        const item = { arguments: given, parent, part, traceparent: record.traceparent ?? '' };
+        return this.#store(
+          app,
+          needsArtifact(item) ? await this.#payloads.stored(app, item, deadline) : item,
+          deadline,
+        );
+      };
       const size = pageSize(this.#schedulers, itemsInFlightMax);
       for (let from = 0; from < items.length; from += size) {
         await Promise.all(items.slice(from, from + size).map((given, i) => store(given, from + i)));
@@ -309,7 +315,8 @@ export class Submitter {
   }
 
   async #submit(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Submitted> {
-    return await this.#submitted(app, record, await this.#store(app, record, deadline, turn), deadline);
+    const ready = needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record;
+    return await this.#submitted(app, ready, await this.#store(app, ready, deadline, turn), deadline);
   }
 
   async #submitted(
@@ -325,10 +332,7 @@ export class Submitter {
   }
 
   async #store(app: App, record: taskd.RunSubmit.$Properties, deadline: Deadline, turn?: Turn): Promise<Stored> {
-    const value = encodeSubmit(
-      needsArtifact(record) ? await this.#payloads.stored(app, record, deadline) : record,
-      app,
-    );
+    const value = encodeSubmit(record, app);
     if (turn?.begun !== undefined) await turn.begun;
     const storing = this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value, deadline, needsAnswer(record));
     turn?.end();

@@ -4,8 +4,8 @@ import { digestOf, formatDigest } from '../../../src/base/digest.js';
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { Artifacts, type RangeOptions } from '../../../src/client/artifacts/artifacts.js';
 import { bytesSource, groupsOf, Transfers } from '../../../src/client/artifacts/transfers.js';
+import { NodeClock } from '../../../src/runtime/node/node-clock.js';
 import { brokerAndClient, temporaryFolder } from '../../support/broker-node.js';
-import { ManualClock } from '../../support/manual-clock.js';
 import t, { type Test } from '../../support/tap.js';
 
 const MIB = 1024 * 1024;
@@ -27,10 +27,11 @@ function answering(...answers: (object | string)[]): Transfers {
   const call = async () => {
     const answer = answers.shift();
     if (answer instanceof Error) throw answer;
-    return typeof answer === 'string' ? { payload: Buffer.from(answer) } : { message: answer };
+    if (typeof answer !== 'string') return { message: answer };
+    return { message: { artifacts: [{ size: answer.length }] }, payload: Buffer.from(answer) };
   };
   const anyBroker = (_kind: unknown, _limit: unknown, use: (caller: unknown) => unknown) => use({ call });
-  return new Transfers({ anyBroker, localClock: new ManualClock() } as never);
+  return new Transfers({ anyBroker, localClock: new NodeClock() } as never);
 }
 
 t.test('keepMs sets the lease, however the artifact is stored or found', async (t) => {
@@ -172,7 +173,7 @@ t.test('a folder is uploaded up to three times if the broker loses a part of it'
 
 t.test('wrong content is never returned, and is loaded again if the broker has repaired it', async (t) => {
   const load = (damaged: Uint8Array) =>
-    answering({ artifacts: [{ size: 4 }] }, 'evil', { checked: 1, damaged }, 'good').load('shop', named('good'), 4);
+    answering('evil', { checked: 1, damaged }, 'good').load('shop', named('good'), 4);
   t.equal(Buffer.from(await load(Buffer.of())).toString(), 'good');
   await t.rejects(load(raw('good')), { code: ErrorCode.DATA_LOSS, message: /upload it again/ });
   const group = ['a', 'b'].map((text) => ({ digest: raw(text), size: 1 }));

@@ -56,7 +56,7 @@ t.test('a payload is loaded whole, cut above the limit, or named in a warning', 
 
 t.test('a damaged payload counts as missing, but an outage is an error', async (t) => {
   const load = (code: ErrorCode) =>
-    payloadsOf({ within: () => ({ stat: () => Promise.reject(new TaskdError(code, 'no')) }) }).load(app, gone);
+    payloadsOf({ within: () => ({ load: () => Promise.reject(new TaskdError(code, 'no')) }) }).load(app, gone);
   t.equal(await load(ErrorCode.DATA_LOSS), undefined);
   await t.rejects(load(ErrorCode.DEADLINE), { code: ErrorCode.DEADLINE });
 });

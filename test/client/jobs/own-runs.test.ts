@@ -82,12 +82,12 @@ t.test('a client that awaits too few of its runs keeps none, until it awaits one
   }
 });
 
-t.test('a run is not batched if its arguments can change or are large, or if the timeout is short', async (t) => {
+t.test('a run is not batched if its arguments can change, or if the timeout is short', async (t) => {
   for (const [settings, timeoutMs, expected] of [
     [{}, 60_000, 1],
     [{}, 2_000, 0],
     [{ debounce: { key: 'k', delayMs: 1_000 } }, 60_000, 0],
-    [{ arguments: 'x'.repeat(100_000) }, 60_000, 0],
+    [{ arguments: 'x'.repeat(100_000) }, 60_000, 1],
   ] as const) {
     const { runs, network, finish } = scripted({ ...handlers, 'scheduler.findRun': () => ({ run: 40 }) });
     const { id } = await runs.submit('shop', { processor: 'p', ...(settings as object) });

@@ -99,16 +99,18 @@ export class ArtifactFiles {
     for (const { number } of files) this.#unsettled.delete(number);
   }
 
-  /** Writes new files. Resolves once they are durable. If a write fails, deletes all of them and rejects. */
+  /**
+   * Writes new files, and returns them in the order of `contents`. Resolves once they are durable. If a write fails,
+   * deletes all of them and rejects.
+   */
   async write(contents: readonly { digest: Uint8Array; bytes: Uint8Array }[]): Promise<ArtifactFile[]> {
     const written: ArtifactFile[] = [];
     try {
-      await inParallel(contents, parallelMax, async ({ digest, bytes }) => {
-        const file = await this.#newFile(digest, bytes.length);
-        written.push(file);
+      for (const { digest, bytes } of contents) written.push(await this.#newFile(digest, bytes.length));
+      await inParallel(written, parallelMax, async (file, i) => {
         const handle = await this.#files.open(this.pathOf(file), 'create');
         try {
-          await handle.write([bytes], 0);
+          await handle.write([contents[i]!.bytes], 0);
           await handle.dataSync();
         } finally {
           await handle.close();

@@ -59,6 +59,7 @@ export class ArtifactReads {
         const length = Math.min(ranges[i]!.length, file.size - offset);
         if (length <= 0) return;
         pieces[i] =
+          this.#store.freshPayloads.read(file, offset, length) ??
           (await (this.#store.bucketFiles?.readRange(file, offset, length) ?? this.#piece(file, offset, length))) ??
           (await this.#store.mirror?.readRange(file, offset, length)) ??
           (await this.#lost(table, file));

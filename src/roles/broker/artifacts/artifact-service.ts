@@ -17,6 +17,7 @@ import {
   artifactPageMax,
   findMissingMax,
   keepMsMax,
+  peerTransfersMax,
   transferBytesMax,
   transferRangesMax,
 } from '../../../model/artifact-limits.js';
@@ -46,8 +47,6 @@ const settleMs = 100;
 const logSlack = 100_000;
 /** Maximum number of concurrent requests. */
 const callsMax = 64;
-/** Maximum number of concurrent requests on one connection. */
-const peerCallsMax = 16;
 
 /** What the service needs from its broker. */
 export interface ArtifactHost {
@@ -102,10 +101,10 @@ export class ArtifactService {
         missing: await store.findMissing(app, own, kept(keepMs)),
       }));
     });
-    services.onCall(methods.putArtifacts, ({ app, ranges, keepMs }, call) => {
+    services.onCall(methods.putArtifacts, ({ app, ranges, keepMs, arePayloads }, call) => {
       const parts = partsOf(ranges as taskd.ArtifactRange[], call.payload);
       this.#serve(call, app, 'write', async ({ store }) => {
-        if (parts.every(isWhole)) await store.putWhole(app, parts, kept(keepMs));
+        if (parts.every(isWhole)) await store.putWhole(app, parts, kept(keepMs), arePayloads);
         else return { stored: (await store.putPart(app, parts[0]!, kept(keepMs))) ?? null };
         return {};
       });
@@ -113,6 +112,9 @@ export class ArtifactService {
     services.onCall(methods.getArtifacts, ({ app, ranges }, call) => {
       const own = checkedRanges(ranges as taskd.ArtifactRange[]);
       if (!this.#hasStore(call, app, 'read') && own.length > 0) throw noSuchArtifact(app, own[0]!.digest);
+      const table = this.#parts?.store.log.tables.get(app);
+      const bytesOf = ({ digest, length }: taskd.ArtifactRange): number =>
+        Math.min(length, table?.sizes[table.find(digest)] || length);
       // A single range is small, or is sent directly from its file.
       const isFromFile = own.length === 1 && this.#host?.bucket === undefined;
       this.#serve(
@@ -124,7 +126,7 @@ export class ArtifactService {
           call.reply({ artifacts }, pieces);
           return {};
         },
-        isFromFile ? 0 : own.reduce((sum, { length }) => sum + length, 0),
+        isFromFile ? 0 : own.reduce((sum, range) => sum + bytesOf(range), 0),
       );
     });
     services.onCall(methods.addArtifactFolder, ({ app, digest, keepMs, isText }, call) => {
@@ -278,8 +280,8 @@ export class ArtifactService {
     checkRights(peer, app, use);
     const host = this.#needHost();
     const own = this.#calls.get(peer) ?? 0;
-    if (own >= peerCallsMax || this.#callCount >= callsMax) {
-      const message = `at most ${callsMax} artifact requests may run at once (${peerCallsMax} on one connection)`;
+    if (own >= peerTransfersMax || this.#callCount >= callsMax) {
+      const message = `at most ${callsMax} artifact requests may run at once (${peerTransfersMax} on one connection)`;
       throw new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 20 });
     }
     const bytesMax = poolBytes(this.#runtime, 'artifacts');
@@ -404,7 +406,6 @@ function partsOf(ranges: readonly taskd.ArtifactRange[], payload: Uint8Array): P
   const checked = checkedRanges(ranges);
   const total = checked.reduce((sum, { length }) => sum + length, 0);
   if (total !== payload.length) throw invalid(`the ranges have ${total} bytes, but the payload has ${payload.length}`);
-  const own = Buffer.from(payload);
   let at = 0;
   const parts = checked.map(({ digest, offset, length, size }) => {
     if (size > artifactBytesMax) {
@@ -415,7 +416,7 @@ function partsOf(ranges: readonly taskd.ArtifactRange[], payload: Uint8Array): P
     }
     if (offset + length > size) throw invalid(`a range ends at ${offset + length}, but its artifact has ${size} bytes`);
     at += length;
-    return { digest, size, offset, bytes: own.subarray(at - length, at) };
+    return { digest, size, offset, bytes: Buffer.from(payload.subarray(at - length, at)) };
   });
   if (parts.length > 1 && !parts.every(isWhole)) throw invalid('send a part of an artifact in a request of its own');
   return parts;

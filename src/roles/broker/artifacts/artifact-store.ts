@@ -20,7 +20,7 @@ import { digestAt, digestBytes, digestOf, digestsIn, formatDigest } from '../../
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
 import { inParallel } from '../../../base/in-parallel.js';
 import { lastAtMost } from '../../../base/number-list.js';
-import { countMax, orRaiseLimit } from '../../../base/pool-sizes.js';
+import { countMax, orRaiseLimit, poolBytes } from '../../../base/pool-sizes.js';
 import { settingName } from '../../../base/setting-names.js';
 import { folderListBytesMax } from '../../../model/artifact-limits.js';
 import { FieldReader, range } from '../../../net/wire/fields.js';
@@ -31,6 +31,7 @@ import type { MirrorTerm } from '../mirror/mirror-term.js';
 import { type ArtifactContents, ArtifactFiles, parallelMax } from './artifact-files.js';
 import { ArtifactLog, type ChangeLog } from './artifact-log.js';
 import { type ArtifactFile, type ArtifactTable, chargedBytes, type HolderKind } from './artifact-table.js';
+import { FreshPayloads } from './fresh-payloads.js';
 import { type Part, Uploads, wrongDigest } from './uploads.js';
 
 /** Limits in bytes. */
@@ -75,6 +76,7 @@ export class ArtifactStore {
   readonly bucketFiles: BucketFiles | undefined;
   readonly contents: ArtifactContents;
   readonly uploads: Uploads;
+  readonly freshPayloads: FreshPayloads;
   readonly options: ArtifactOptions;
   /** Set by `open`, if there are replicas. */
   mirror: ArtifactMirror | undefined;
@@ -104,6 +106,7 @@ export class ArtifactStore {
     this.bucketFiles = bucketFiles;
     this.contents = bucketFiles ?? this.files;
     this.uploads = new Uploads(runtime, folder);
+    this.freshPayloads = new FreshPayloads(poolBytes(runtime, 'freshPayloads'));
   }
 
   /**
@@ -197,7 +200,7 @@ export class ArtifactStore {
   }
 
   /** Stores artifacts that were each uploaded in a single part. */
-  async putWhole(app: string, parts: readonly Part[], keepMs: number): Promise<void> {
+  async putWhole(app: string, parts: readonly Part[], keepMs: number, arePayloads = false): Promise<void> {
     for (const { digest, bytes } of parts) if (Buffer.compare(digestOf(bytes), digest) !== 0) throw wrongDigest(digest);
     const fresh: Part[] = [];
     const repairs: [ArtifactFile, Uint8Array][] = [];
@@ -214,6 +217,7 @@ export class ArtifactStore {
       this.#room.take(fresh.length);
       addCount(this.#writingBytes, app, bytes);
       const files = await this.contents.write(fresh).finally(() => addCount(this.#writingBytes, app, -bytes));
+      if (arePayloads) for (const [i, file] of files.entries()) this.freshPayloads.keep(file, fresh[i]!.bytes);
       await this.#add(app, files, keepMs);
     }
     await this.log.written();
@@ -386,6 +390,7 @@ export class ArtifactStore {
   }
 
   #removeFiles(files: readonly ArtifactFile[]): Promise<void> {
+    for (const { number } of files) this.freshPayloads.drop(number);
     if (files.length > 0) this.mirror?.removed();
     return this.contents.remove(files);
   }
