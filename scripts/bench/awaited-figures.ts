@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { closedLoop } from './closed-loop.js';
 import { childrenCpuUs } from './cpu-time.js';
 
@@ -15,11 +16,12 @@ export interface AwaitedFigures {
   readonly clientCpuUsPerRun: number;
 }
 
-/** The arguments of a run: about 1 KB of JSON. */
+/** The arguments of a run: about 1 KB of JSON, and perhaps an attachment. */
 export interface Order {
   readonly n: number;
   readonly customer: string;
   readonly items: readonly { readonly sku: string; readonly title: string; readonly cents: number }[];
+  readonly attachment?: string;
 }
 
 /** The result of a run: about 200 B of JSON. */
@@ -32,6 +34,8 @@ export interface Receipt {
 export interface AwaitedLoad {
   readonly inFlight: number;
   readonly seconds: number;
+  /** The size of the arguments in KB. */
+  readonly kb: number;
   /** Default: all descendants of this process. */
   readonly serverPids?: readonly number[];
 }
@@ -49,9 +53,17 @@ const text = 'Thank you for your order. '.repeat(6).trim();
 /** What the processor does. */
 export const receiptOf = (order: Order): Receipt => ({ n: order.n, cents: totalOf(order), text });
 
+/** Text that brings an order to `kb` kilobytes, and that no compression shrinks much. */
+export const attachmentOf = (kb: number): string => randomBytes((kb - 1) * 750).toString('base64');
+
 /** `execute(order)` submits a run, and resolves with its result. Rejects unless that is the receipt of order `n`. */
-export async function placeOrder(n: number, execute: (order: Order) => Promise<unknown>): Promise<void> {
-  const receipt = (await execute({ n, customer: `customer-${n % customers}`, items })) as Receipt | undefined;
+export async function placeOrder(
+  n: number,
+  execute: (order: Order) => Promise<unknown>,
+  attachment = '',
+): Promise<void> {
+  const order = { n, customer: `customer-${n % customers}`, items };
+  const receipt = (await execute(attachment === '' ? order : { ...order, attachment })) as Receipt | undefined;
   if (receipt?.n !== n || receipt.cents !== total || receipt.text !== text) {
     throw new Error(`order ${n} has the result ${JSON.stringify(receipt)}`);
   }
@@ -59,11 +71,12 @@ export async function placeOrder(n: number, execute: (order: Order) => Promise<u
 
 /** Measures a system. For `execute`, see `placeOrder`. */
 export async function measureAwaited(
-  { inFlight, seconds, serverPids }: AwaitedLoad,
+  { inFlight, seconds, kb, serverPids }: AwaitedLoad,
   execute: (order: Order) => Promise<unknown>,
 ): Promise<AwaitedFigures> {
   let next = 0;
-  const call = (): Promise<void> => placeOrder(next++, execute);
+  const attachment = attachmentOf(kb);
+  const call = (): Promise<void> => placeOrder(next++, execute, attachment);
   const warmUp = { ms: seconds * 1_000, calls: 0 };
   const servers = serverPids === undefined ? { serversUs: childrenCpuUs } : { serverPid: serverPids };
   const loop = await closedLoop(inFlight, seconds, call, { warmUp, ...servers });

@@ -1,6 +1,6 @@
 /**
  * Load process of `npm run bench -- awaited`: one client and one worker, from the library of a built clone.
- *   awaited-load.js CLONE SERVER CONCURRENCY SECONDS options|keys|plain labels|none task|name SERVER_PID…
+ *   awaited-load.js CLONE SERVER CONCURRENCY SECONDS KB options|keys|plain labels|none task|name SERVER_PID…
  * Prints its `AwaitedFigures` as one line of JSON.
  */
 import type { SubmitOptions } from '../../src/model/declared-task.js';
@@ -8,7 +8,7 @@ import type { Submission } from '../../src/model/job-definition.js';
 import { libraryOf } from '../support/library.js';
 import { measureAwaited, type Order, receiptOf } from './awaited-figures.js';
 
-const [clone, servers, concurrency, seconds, keys, labels, form, ...pids] = process.argv.slice(2);
+const [clone, servers, concurrency, seconds, kb, keys, labels, form, ...pids] = process.argv.slice(2);
 const { TaskdClient, task, Worker } = libraryOf(clone!);
 
 const app = 'bench';
@@ -49,7 +49,8 @@ await worker.start();
 if (keys === 'options') await client.budgets.put(app, 'calls', { concurrency: 10 * inFlight });
 // On Kafka, a new server needs seconds to create its topics and take its shards. That is no part of the warm-up.
 await execute({ n: -1, customer: 'first', items: [] });
-const figures = await measureAwaited({ inFlight, seconds: Number(seconds), serverPids: pids.map(Number) }, execute);
+const load = { inFlight, seconds: Number(seconds), kb: Number(kb), serverPids: pids.map(Number) };
+const figures = await measureAwaited(load, execute);
 process.stdout.write(`${JSON.stringify(figures)}\n`);
 await worker.drain();
 await client.close();

@@ -1,5 +1,5 @@
 /**
- * Measures runs whose caller waits for the result: 1 KB of arguments, a result of 200 B, and every result checked.
+ * Measures runs whose caller waits for the result: `--kb` of arguments, a result of 200 B, and every result checked.
  * Client and worker share one process, and everything is synced to disk.
  */
 import { join, resolve } from 'node:path';
@@ -15,6 +15,7 @@ import { adminOf, withThreeBrokers } from './three-brokers.js';
 interface Shape {
   readonly concurrency: number;
   readonly seconds: number;
+  readonly kb: number;
   readonly keys: 'options' | 'keys' | 'plain';
   readonly labels: 'labels' | 'none';
   readonly form: 'task' | 'name';
@@ -30,10 +31,10 @@ interface KafkaLog {
 }
 
 function measure(clone: string, shape: Shape, log?: KafkaLog): Promise<AwaitedFigures> {
-  const { concurrency, seconds, keys, labels, form, replicas, security } = shape;
+  const { concurrency, seconds, kb, keys, labels, form, replicas, security } = shape;
   const script = join(clone, 'bin', 'taskd.cjs');
   const load = (server: string, pids: readonly number[]): Promise<AwaitedFigures> =>
-    figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, keys, labels, form, ...pids]);
+    figuresOf('awaited-load', loadScript, [clone, server, concurrency, seconds, kb, keys, labels, form, ...pids]);
   return inFolder(async (folder) => {
     if (replicas === 3) {
       return withThreeBrokers(
@@ -73,6 +74,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   const shape: Shape = {
     concurrency: Number(args['concurrency']),
     seconds: Number(args['seconds']),
+    kb: Number(args['kb']),
     keys: args['options'] ? 'options' : args['keys'] === undefined ? 'plain' : 'keys',
     labels: args['labels'] === undefined ? 'none' : 'labels',
     form: args['tasks'] === undefined ? 'name' : 'task',
@@ -101,7 +103,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   if (args['base'] !== undefined)
     await compareWith('base', resolve(String(args['base'])), { labels: 'none', form: 'name' });
   for (const name of peers) {
-    const argv = [0, 0, shape.concurrency, shape.seconds, 1, 'awaited', shape.keys];
+    const argv = [shape.kb, 0, shape.concurrency, shape.seconds, 1, 'awaited', shape.keys];
     const theirs = await measurePeer<AwaitedFigures>(name === 'bullmq' ? 'bullmq-awaited' : name, argv);
     Object.assign(metrics, metricsOf(name, theirs));
     for (const figure of ['runsPerSec', 'p50ms'] as const) {

@@ -79,6 +79,7 @@ const production: Side = {
   prefix: 'production.',
   terms: threeBrokersDurability,
 };
+const largeSizes = [60, 100, 1_000].map((kb) => ({ kb, prefix: `kb${kb}.` }));
 const rate = { runsPerSec: 'runs/s', cpuUsPerRun: 'CPU µs per run' };
 const busiest = { busiestCpuUsPerRun: 'of that, the busiest server' };
 
@@ -149,6 +150,24 @@ export const sections: readonly Section[] = [
       ['', 'bullmq.'],
     ],
     sides: () => [taskd(synced), { name: 'taskd without options', prefix: 'plain.', terms: synced }, awaitedRivals[0]!],
+  },
+  {
+    title: 'Large arguments',
+    commands: Object.fromEntries(
+      largeSizes.map(({ kb, prefix }) => [prefix, `awaited --seconds 3 --concurrency 8 --kb ${kb} --peer bullmq`]),
+    ),
+    load:
+      'Awaited runs with large arguments, eight in flight. Arguments of 60 KB are stored in the log, and larger ones as ' +
+      'artifacts. Each run has other arguments.',
+    columns: rate,
+    termsHeading: 'durability',
+    pairs: largeSizes.map(({ prefix }) => [prefix, `${prefix}bullmq.`]),
+    // No side is marked as a rival, because only those of the same size can be compared.
+    sides: () =>
+      largeSizes.flatMap(({ kb, prefix }) => [
+        { name: `taskd with ${kb} KB`, prefix, terms: synced },
+        { name: `BullMQ on Redis with ${kb} KB`, prefix: `${prefix}bullmq.`, terms: syncedRedis },
+      ]),
   },
   {
     title: 'One run at a time',

@@ -2,7 +2,7 @@
 import type { TaskdClient } from '../../src/client/client.js';
 import type { SubmitOptions } from '../../src/model/declared-task.js';
 import type { Processor } from '../../src/worker/worker.js';
-import { type Order, placeOrder, receiptOf } from '../bench/awaited-figures.js';
+import { attachmentOf, type Order, placeOrder, receiptOf } from '../bench/awaited-figures.js';
 import { increment, valueOfRun } from '../bench/steps-figures.js';
 
 export const app = 'cost';
@@ -17,7 +17,7 @@ export interface Load {
   open(client: TaskdClient): Promise<{ work: Processor; run(n: number): Promise<void> }>;
 }
 
-function orders(about: string, optionsOf?: (order: Order) => SubmitOptions): Load {
+function orders(about: string, optionsOf?: (order: Order) => SubmitOptions, kb = 1): Load {
   return {
     about,
     inFlight: 256,
@@ -31,9 +31,15 @@ function orders(about: string, optionsOf?: (order: Order) => SubmitOptions): Loa
         );
         return (await client.runs.result(id)).value;
       };
-      return { work: async (order) => receiptOf(order as Order), run: (n) => placeOrder(n, execute) };
+      const attachment = attachmentOf(kb);
+      return { work: async (order) => receiptOf(order as Order), run: (n) => placeOrder(n, execute, attachment) };
     },
   };
+}
+
+/** The data of a round must fit into memory, so a turn has few runs. */
+function largeOrders(kb: number, turnRuns: number): Load {
+  return { ...orders(`${kb} KB of arguments, and each result awaited`, undefined, kb), inFlight: 8, turnRuns };
 }
 
 function unawaited(about: string, argumentsOf: (n: number) => number | { readonly n: number }): Load {
@@ -88,6 +94,9 @@ export const loads: Readonly<Record<string, Load>> = {
     optionsWith(customer, n),
   ),
   unique: orders('the same with a new key for each run', ({ n }) => optionsWith(`customer-${n}`, n)),
+  '60kb': largeOrders(60, 48),
+  '100kb': largeOrders(100, 64),
+  '1000kb': largeOrders(1_000, 8),
   flow: {
     about: 'flows of three steps',
     inFlight: 256,

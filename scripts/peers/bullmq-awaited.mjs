@@ -2,7 +2,7 @@
 import { Queue, QueueEvents, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { measureAwaited, receiptOf } from '../../build/scripts/bench/awaited-figures.js';
-import { dial, freePort, inFlight, peer, seconds, start, words } from './peer.mjs';
+import { dial, freePort, inFlight, peer, seconds, size, start, words } from './peer.mjs';
 
 const name = 'bench';
 const hasIds = words.includes('options');
@@ -23,7 +23,7 @@ await peer(async (folder, keep) => {
   });
   try {
     await Promise.all([queue, events, worker].map((each) => each.waitUntilReady()));
-    return await measureAwaited({ inFlight, seconds, serverPids: [redis.pid] }, async (order) =>
+    return await measureAwaited({ inFlight, seconds, kb: size, serverPids: [redis.pid] }, async (order) =>
       (await queue.add('receipt', order, hasIds ? { jobId: `order-${order.n}` } : {})).waitUntilFinished(events),
     );
   } finally {

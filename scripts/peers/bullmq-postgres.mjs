@@ -6,7 +6,7 @@
  */
 import { createPostgresBackend, withBackend } from 'bullmq';
 import { measureAwaited, receiptOf } from '../../build/scripts/bench/awaited-figures.js';
-import { inFlight, seconds } from './peer.mjs';
+import { inFlight, seconds, size } from './peer.mjs';
 import { peerOnPostgres } from './postgres.mjs';
 
 const name = 'bench';
@@ -30,7 +30,7 @@ await peerOnPostgres(async (connectionString) => {
     });
   try {
     await worker.waitUntilReady();
-    return await measureAwaited({ inFlight, seconds }, execute);
+    return await measureAwaited({ inFlight, seconds, kb: size }, execute);
   } finally {
     await Promise.all([queue, worker].map((each) => each.close()));
   }

@@ -3,8 +3,8 @@
  * SECONDS REPLICAS. It starts its server on a free port of 127.0.0.1 in a new folder, runs the load, sends one message to its
  * parent, and cleans up:
  *   { server, durability, callsPerSec, p50us, p99us, serverCpuUs, clientCpuUs }   or   { unavailable: what to do }
- * The peers of `steps` and `awaited` read only INFLIGHT and SECONDS. Those of `bulk` read only BATCH, as the number of
- * runs. They all send the figures of their benchmark.
+ * The peers of `steps` read only INFLIGHT and SECONDS, and those of `awaited` also SIZE, in KB. Those of `bulk` read only
+ * BATCH, as the number of runs. They all send the figures of their benchmark.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

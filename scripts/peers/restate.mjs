@@ -11,7 +11,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { measureAwaited, receiptOf } from '../../build/scripts/bench/awaited-figures.js';
 import { increment, measureSteps } from '../../build/scripts/bench/steps-figures.js';
-import { dial, freePort, inFlight, peer, seconds, start, words } from './peer.mjs';
+import { dial, freePort, inFlight, peer, seconds, size, start, words } from './peer.mjs';
 
 // The SDK needs this function, which Node.js 20 lacks.
 Promise.withResolvers ??= () => {
@@ -76,7 +76,7 @@ await peer(async (folder, keep) => {
   }
   if (words.includes('awaited')) {
     const load = { inFlight, seconds, serverPids: [server.pid] };
-    return measureAwaited(load, (order) => post(ingress, '/bench/receipt', order));
+    return measureAwaited({ ...load, kb: size }, (order) => post(ingress, '/bench/receipt', order));
   }
   return measureSteps(inFlight, seconds, (n) => post(ingress, '/bench/three', n));
 });

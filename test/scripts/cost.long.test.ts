@@ -8,7 +8,7 @@ t.test('each load ends its runs, and reports what they have used', async (t) => 
   for (const load of Object.keys(loads)) {
     const [sample] = await measureRound([root], { load, core: usableCore(undefined), turns: 1 });
     for (const { bytes } of [sample!.server, sample!.client])
-      t.ok(bytes > 1_000 && bytes < 1_000_000, `${load}: ${bytes} bytes`);
+      t.ok(bytes > 1_000 && bytes < 10_000_000, `${load}: ${bytes} bytes`);
   }
 });
 

@@ -189,11 +189,12 @@ export const contributorBenchmarks: Catalogue = {
     },
   },
   awaited: {
-    summary: 'runs of 1 KB whose caller waits for the result, with the CPU time of each process',
+    summary: 'runs whose caller waits for the result, with the CPU time of each process',
     needs: 'Linux',
     flags: {
       seconds: { value: amount, default: 5, help: 'length of the warm-up, and of the measured phase' },
       concurrency: { value: count, default: 256, help: 'runs in flight' },
+      kb: { value: count, default: 1, help: 'kilobytes of arguments in each run' },
       options: {
         help: 'each run has two labels, an idempotency key, an ordered key and a budget; also measures plain runs',
       },
