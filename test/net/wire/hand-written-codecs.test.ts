@@ -9,6 +9,7 @@ import protobufjs from 'protobufjs';
 import { root } from '../../../scripts/support/programs.js';
 import { encodeSubmit } from '../../../src/client/jobs/submitter.js';
 import { historyPayloadBytesMax } from '../../../src/model/history-limits.js';
+import { appNamedBy } from '../../../src/model/state-growth.js';
 import type { Range } from '../../../src/net/wire/fields.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { Entry } from '../../../src/roles/broker/history/entry.js';
@@ -307,6 +308,15 @@ t.test('artifact-store.ts finds all that an ArtifactFolder refers to in its dige
     'repeated uint64 sizes = 4',
     'repeated string targets = 5',
   ]);
+});
+
+t.test('state-growth.ts finds the app in each command that grows the state', async (t) => {
+  const ofWork = ['RunSubmit', 'RunSignal', 'JobPut', 'JobsProposed', 'JobRun'];
+  const ofSettings = ['CalendarPut', 'BudgetPut', 'AppPause', 'WorkerPause', 'AppLimits', 'AppRetention'];
+  for (const name of [...ofWork, ...ofSettings]) {
+    const type = taskd.RecordType[name.replace(/\B[A-Z]/g, '_$&').toUpperCase() as keyof typeof taskd.RecordType];
+    t.equal(appNamedBy({ type, value: encode(name, { appId: 300, run: 5, name: 'n' }) }), 300, name);
+  }
 });
 
 t.test('this file tests every user of FieldReader and FieldWriter', async (t) => {
