@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { healthyLeader } from '../../scripts/bench/three-brokers.js';
 import { root } from '../../scripts/support/programs.js';
 import { until } from '../../scripts/support/until.js';
+import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { type Run, TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
@@ -172,10 +173,12 @@ export async function checkReleases({ name, size }: (typeof clusters)[number]): 
 
       for (const app of apps) {
         const last = app === 'late' ? ['last before the kill'] : [];
-        const again = await client.runs.submit(app, { processor: 'pending', idempotencyKey: 'order-17' });
+        const again = (processor) => client.runs.submit(app, { processor, idempotencyKey: 'order-17' });
+        const duplicate = { id: answers.stored[`idempotency key of ${app}`], isDuplicate: true };
+        t.strictSame(await again('echo'), duplicate);
         // From 0.5.0 on, a shard stores the processor of a key's run.
-        const holder = releasesSince('0.5.0').includes(release) && { processor: 'echo' };
-        t.strictSame(again, { id: answers.stored[`idempotency key of ${app}`], isDuplicate: true, ...holder });
+        if (releasesSince('0.5.0').includes(release)) await t.rejects(again('pending'), { code: ErrorCode.CONFLICT });
+        else t.strictSame(await again('pending'), duplicate);
         await client.runs.submit(app, { processor: 'pending', arguments: 'new' });
         // The success of `alone` is the second one that `report` needs.
         const ofJobs = ['alone', 'fast', 'report'];
