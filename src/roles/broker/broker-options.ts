@@ -29,6 +29,8 @@ export interface BrokerOptions {
   readonly space?: SpaceOptions;
   /** See `LogStoreOptions`. */
   readonly tailCacheBytesMax?: number | undefined;
+  /** See `LogStoreOptions`. */
+  readonly isMemoryShort?: () => boolean;
   /** Default: only the disk limits new runs. */
   readonly stateAdmission?: StateAdmission;
   /** Read rate of the scrub, a background task that checks old segments for bit rot. Absent or 0: no scrub. */
@@ -57,7 +59,7 @@ export async function openStore(
   options: BrokerOptions,
   clusterId: string | undefined,
 ): Promise<LogStore> {
-  const { dataFolder, segmentBytes, space, tailCacheBytesMax } = options;
+  const { dataFolder, segmentBytes, space, tailCacheBytesMax, isMemoryShort } = options;
   const store = await LogStore.open(runtime, dataFolder, {
     release: options.release,
     newNeeds: options.newNeeds,
@@ -65,6 +67,7 @@ export async function openStore(
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     ...(space === undefined ? {} : { space }),
     ...(tailCacheBytesMax === undefined ? {} : { tailCacheBytesMax }),
+    isMemoryShort,
   });
   options.backups?.removeLeftovers();
   store.onFailed = (error) => {

@@ -216,7 +216,11 @@ type HostedOptions = BrokerOptions & { readonly backups: Backups; readonly sched
 function hostedOptions(host: Host, settings: BrokerSettings): HostedOptions {
   const { runtime, dataFolder, memory } = host;
   const backups = new Backups(runtime, dataFolder);
-  const limits = { stateAdmission: memory, tailCacheBytesMax: memory.cacheBytes };
+  const limits = {
+    stateAdmission: memory,
+    tailCacheBytesMax: memory.cacheBytes,
+    isMemoryShort: () => memory.own?.isShort === true,
+  };
   // On Kafka, the cluster's mark is there and not in this folder.
   const folder = { dataFolder, newNeeds: host.kafka && floorRelease };
   return { autoCreateTopics: false, ...limits, ...settings, ...folder, backups, schedulers: clusterSchedulers(host) };

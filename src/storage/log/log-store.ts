@@ -49,6 +49,12 @@ export interface LogStoreOptions extends DataFolderOptions {
    * topics share another (default 24 MiB). If set, neither cache is larger than this.
    */
   readonly tailCacheBytesMax?: number;
+  /** While this returns true, the caches shrink. */
+  readonly isMemoryShort?: (() => boolean) | undefined;
+}
+
+function tailCacheBudget(options: LogStoreOptions, bytesMax: number): TailCacheBudget {
+  return new TailCacheBudget(Math.min(options.tailCacheBytesMax ?? bytesMax, bytesMax), options.isMemoryShort);
 }
 
 /** One replica of one partition on this disk. A `replicaId` is never reused in the same data folder. */
@@ -136,10 +142,8 @@ export class LogStore {
       handles: new ReadHandles(runtime.files, readHandlesMax),
       device: this.device,
       tailCacheBudgets: {
-        users: new TailCacheBudget(Math.min(options.tailCacheBytesMax ?? tailCacheBytesMax, tailCacheBytesMax)),
-        internal: new TailCacheBudget(
-          Math.min(options.tailCacheBytesMax ?? internalTailCacheBytesMax, internalTailCacheBytesMax),
-        ),
+        users: tailCacheBudget(options, tailCacheBytesMax),
+        internal: tailCacheBudget(options, internalTailCacheBytesMax),
       },
       segmentBytes: options.segmentBytes ?? segmentBytesMax,
       recoveryPointMoved: (now) => this.#recoveryPointMoved(now),

@@ -13,6 +13,8 @@ const slabBytesMin = 16 * 1024;
 const slabBytesMax = 1024 * 1024;
 /** Maximum number of slabs kept for reuse, per `TailCacheBudget`. */
 const spareSlabsMax = 8;
+/** The part of a budget that the caches keep while the server's memory is short. Data needs the rest more. */
+const shortShare = 1 / 4;
 /** Memory limit of one log's cache. The cache can exceed it, because batches aren't evicted until they are synced. */
 const tailCacheBytesMax = 8 * 1024 * 1024;
 
@@ -46,12 +48,14 @@ export class Slab {
 /** Limits the total memory of many tail caches. The oldest slab is evicted first. */
 export class TailCacheBudget {
   readonly #bytesMax: number;
+  readonly #isMemoryShort: () => boolean;
   #bytes = 0;
   readonly #slabs = new Set<Slab>();
   readonly #spare: Uint8Array[] = [];
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, isMemoryShort: () => boolean = () => false) {
     this.#bytesMax = bytesMax;
+    this.#isMemoryShort = isMemoryShort;
   }
 
   get bytes(): number {
@@ -65,10 +69,15 @@ export class TailCacheBudget {
 
   /** Drops the oldest slabs while the limit is exceeded. Stops at a slab with batches that aren't on disk yet. */
   trim(): void {
-    while (this.#bytes > this.#bytesMax) {
+    const bytesMax = this.#bytesNow();
+    while (this.#bytes > bytesMax) {
       const oldest = this.#slabs.values().next().value;
       if (oldest === undefined || !oldest.cache.dropFirst()) return;
     }
+  }
+
+  #bytesNow(): number {
+    return this.#isMemoryShort() ? shortShare * this.#bytesMax : this.#bytesMax;
   }
 
   release(slab: Slab): void {
@@ -77,7 +86,7 @@ export class TailCacheBudget {
 
   /** Keeps the memory of a dropped slab for reuse. The slab's batches must be on disk. */
   recycle({ bytes, isLent }: Slab): void {
-    const sparesMax = Math.min(spareSlabsMax, this.#bytesMax / slabBytesMax / 3);
+    const sparesMax = Math.min(spareSlabsMax, this.#bytesNow() / slabBytesMax / 3);
     if (!isLent && bytes.length === slabBytesMax && this.#spare.length < sparesMax) this.#spare.push(bytes);
   }
 
@@ -148,6 +157,8 @@ export class TailCache {
     const first = this.#slabs[0];
     if (first === undefined || first.end > this.#syncedEnd) return false;
     this.#slabs.shift();
+    // If the logs push each other out, each small batch would get a large slab, which a reader's view keeps in memory.
+    if (this.#slabs.length === 0) this.#nextSlabBytes = slabBytesMin;
     this.#bytes -= first.bytes.length;
     this.#budget().release(first);
     this.#budget().recycle(first);

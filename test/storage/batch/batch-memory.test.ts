@@ -1,3 +1,6 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { BatchMemory } from '../../../src/storage/batch/batch-memory.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
@@ -28,4 +31,19 @@ t.test('BatchMemory gives each buffer to one user at a time, and keeps a limited
   const again = Array.from({ length: 40 }, () => memory.take(1 << 20).buffer);
   t.equal(again.filter((buffer) => large.some((each) => each.buffer === buffer)).length, 8);
   t.end();
+});
+
+t.test('a garbage collection frees the spare buffers', async (t) => {
+  setFlagsFromString('--expose-gc');
+  const memory = new BatchMemory();
+  const used = (): WeakRef<object> => {
+    const bytes = memory.take(1 << 20);
+    memory.recycle(bytes);
+    return new WeakRef(bytes.buffer);
+  };
+  const reference = used();
+  await turn();
+  runInNewContext('gc')();
+  t.equal(reference.deref(), undefined);
+  t.equal(memory.take(1 << 20).length, 1 << 20);
 });

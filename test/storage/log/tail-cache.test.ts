@@ -58,3 +58,34 @@ t.test('a cache stays in the budget that it has used first', (t) => {
   t.same([first.bytes, second.bytes], [0, 0]);
   t.end();
 });
+
+t.test('the caches keep a quarter of their budget while memory is short', (t) => {
+  let isShort = false;
+  const budget = new TailCacheBudget(8 << 20, () => isShort);
+  const cache = new TailCache(() => budget, 0);
+  fill(cache, 0, 20);
+  t.equal(budget.bytes, 8 << 20);
+  isShort = true;
+  fill(cache, 20, 1);
+  t.equal(budget.bytes, 2 << 20);
+  t.equal(cache.read(20, 1)![0]![0], 20);
+  t.end();
+});
+
+t.test('logs that push each other out of a small budget take small slabs for small batches', (t) => {
+  const budget = new TailCacheBudget(4 << 20);
+  const caches = Array.from({ length: 16 }, () => new TailCache(() => budget, 0));
+  for (const cache of caches) fill(cache, 0, 10);
+  const slabs = new Set<Uint8Array>();
+  for (let offset = 10; offset < 110; offset++) {
+    for (const cache of caches) {
+      const slab = cache.slabFor(100);
+      slab.added(offset, offset + 1, 100);
+      cache.synced(offset + 1);
+      if (cache.read(offset, 1)) slabs.add(slab.bytes);
+    }
+  }
+  const bytes = [...slabs].reduce((sum, { length }) => sum + length, 0);
+  t.ok(bytes < 4 << 20, `readers hold ${bytes} bytes`);
+  t.end();
+});
