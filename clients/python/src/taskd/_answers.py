@@ -895,7 +895,8 @@ class RunSelector(TypedDict, total=False):
     """Only runs of this job."""
     text: str
     """Part of the id, job, processor, error, arguments or result, in any case. JSON matches as it is stored, with
-    its strings unescaped, and indented. Only the first 1,024 bytes of each field are searched.
+    its strings unescaped, and indented. Only the first 1,024 bytes of each field are searched, and no arguments or
+    result above 64 KiB.
     """
     parent: str
     """Only the children and parts of the run with this id."""
