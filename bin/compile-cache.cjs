@@ -1,5 +1,5 @@
 'use strict';
-/** Lets Node.js 22.8 and later keep the compiled code of a program, so that its next start is faster. */
+/** Lets Node.js keep the compiled code of a program, so that its next start is faster. */
 const { existsSync, lstatSync, mkdirSync } = require('node:fs');
 const { enableCompileCache } = require('node:module');
 const { tmpdir } = require('node:os');
@@ -12,7 +12,7 @@ const { join } = require('node:path');
 function useCompileCache() {
   // Node.js handles its own variables. Cached code would make coverage less exact.
   const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE, NODE_V8_COVERAGE } = process.env;
-  if (enableCompileCache === undefined || NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE || NODE_V8_COVERAGE) return;
+  if (NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE || NODE_V8_COVERAGE) return;
   // Windows has no user ids, but gives each user a temporary folder.
   const user = process.geteuid?.();
   const folder = join(tmpdir(), `taskd-compiled-${user ?? 'code'}`);

@@ -8,8 +8,6 @@ const { pathToFileURL } = require('node:url');
 
 // tap follows every promise with an async hook, only to tell which subtest has caused an uncaught error. That takes up
 // to a third of a simulation's time. Without the hook, such an error still fails the process.
-// In Node.js 22, AsyncLocalStorage makes its own hook when it is first read, and needs the real function for that.
-void require('node:async_hooks').AsyncLocalStorage;
 require('node:async_hooks').createHook = () => ({ enable() {}, disable() {} });
 require('node:module').syncBuiltinESMExports();
 

@@ -242,7 +242,7 @@ async function main() {
   const options = { ...values, isOnly: queue.length === 1 };
   const results = [];
   const work = async () => {
-    for (let next; (next = queue.shift()); ) {
+    for (let next; (next = queue.shift());) {
       const [name, files] = next;
       results.push({ name, ...(await runGroup(name, files, options)) });
     }

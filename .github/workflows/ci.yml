@@ -19,7 +19,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24, 26]
+        # The wheel taskd-server brings Node.js 24.
+        node: [24, 26]
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
@@ -46,7 +47,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
           cache: npm
       - run: npm install
       - name: node examples/app.mjs
@@ -74,14 +75,12 @@ jobs:
           - name: gate
             command: .ci/run
           - name: packages
-            command: |
-              micromamba create -y -q -p "$RUNNER_TEMP/tools" --override-channels -c conda-forge kubernetes-helm python
-              PATH=$RUNNER_TEMP/tools/bin:$PATH npm run package
+            command: npm run package
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
       # The gate installs Debian's packages.
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests leave orphans for an init to reap, create namespaces, and start Chromium.
       options: --init --privileged --shm-size 1g
     steps:
@@ -102,4 +101,9 @@ jobs:
           restore-keys: ${{ matrix.name }}-
       - name: Let git clone the checkout, which belongs to the runner's user
         run: git config --global --add safe.directory '*'
+      - name: Install the languages
+        run: |
+          micromamba create -y -q -p "$RUNNER_TEMP/tools" --override-channels -c conda-forge \
+            python=3.15 openjdk=25 maven go=1.27 kubernetes-helm
+          echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
       - run: ${{ matrix.command }}

@@ -25,7 +25,7 @@ import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509TrustManager;
 
 /**
- * A worker in Java that takes runs by HTTP. It needs Java 17 and Gson: mvn -q && java -cp 'jars/*' Worker.java
+ * A worker in Java that takes runs by HTTP. It needs Java 25 and Gson: mvn -q && java -cp 'jars/*' Worker.java
  *
  * <p>TASKD_HTTP is the string that "taskctl tokens add NAME --work hello --http" prints. It can also be only an address,
  * with the token in TASKD_TOKEN if the server demands one.

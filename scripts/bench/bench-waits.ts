@@ -32,7 +32,7 @@ async function submitted({ runs }: TaskdClient, processor: string, count: number
 
 async function quickRunMs({ runs }: TaskdClient): Promise<number> {
   const times: number[] = [];
-  for (const endMs = performance.now() + phaseMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + phaseMs; performance.now() < endMs;) {
     const beganMs = performance.now();
     const { value } = await runs.result((await runs.submit(app, { processor: 'quick' })).id);
     if (value !== 1) throw new Error(`a quick run has the result ${String(value)}`);

@@ -40,7 +40,7 @@ async function fill({ client, servers }: TemporaryServer, app: string, dead: num
       );
     }
   }
-  for (let stats = await client.apps.stats(app); stats.dead + stats.succeededTotal < dead + ended; ) {
+  for (let stats = await client.apps.stats(app); stats.dead + stats.succeededTotal < dead + ended;) {
     await elapse(100);
     stats = await client.apps.stats(app);
   }

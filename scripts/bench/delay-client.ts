@@ -98,7 +98,7 @@ await arrival(2);
 
 const paced: Promise<void>[] = [];
 const pacedStartMs = performance.now();
-for (let sent = 0; ; ) {
+for (let sent = 0; ;) {
   const passedMs = performance.now() - pacedStartMs;
   if (passedMs >= load.seconds * 1_000) break;
   for (; sent < (passedMs / 1_000) * load.rate; sent++) paced.push(send(Date.now() + load.delay));

@@ -44,7 +44,7 @@ async function byTimetable(perSec: number, seconds: number, call: () => Promise<
     await call();
     latencies.record((performance.now() - dueMs) * 1_000);
   };
-  for (let tick = 0, sent = 0; tick < seconds * 1_000; ) {
+  for (let tick = 0, sent = 0; tick < seconds * 1_000;) {
     const now = performance.now() - from;
     for (; tick <= now && tick < seconds * 1_000; tick++) {
       for (; sent < (tick * perSec) / 1_000; sent++) running.push(one(from + tick));

@@ -101,7 +101,7 @@ export class RegistryLoad {
   async #byTimetable({ beginUs, perSec }: Timetable): Promise<void> {
     this.#acknowledged.fill(-1);
     this.#sent = this.#errors = 0;
-    for (let at = 0; !this.#isOver; ) {
+    for (let at = 0; !this.#isOver;) {
       const due = ((sharedUs() - beginUs) * perSec) / 1e6;
       for (;;) {
         const round = Math.floor(at / this.#own.length);

@@ -15,9 +15,7 @@ export interface Sightings {
 }
 
 type Command =
-  | 'stop'
-  | { readonly count: number }
-  | { readonly expected: readonly (readonly [instance: number, number: number])[] };
+  'stop' | { readonly count: number } | { readonly expected: readonly (readonly [instance: number, number: number])[] };
 
 const lateMs = 10_000;
 
@@ -67,7 +65,7 @@ export class RegistryWatch {
 
   async #do(command: Command): Promise<object> {
     if (command === 'stop') {
-      for (const endUs = sharedUs() + lateMs * 1e3; this.#missing > 0 && sharedUs() < endUs; ) await sleep(20);
+      for (const endUs = sharedUs() + lateMs * 1e3; this.#missing > 0 && sharedUs() < endUs;) await sleep(20);
       return { seenUs: [...this.#seenUs], missing: this.#missing };
     }
     if ('count' in command) {

@@ -84,7 +84,7 @@ async function expire(topics: TaskdClient['topics'], topic: string): Promise<voi
     (await topics.describe(topic)).states.every(({ logStart, logEnd }) => logEnd - logStart <= 1);
   await topics.alter(topic, { retentionMs: retentionMsMin });
   tell(`waiting until the records of ${topic} have expired`);
-  for (const endMs = performance.now() + expiryMsMax; performance.now() < endMs && !(await isEmpty()); )
+  for (const endMs = performance.now() + expiryMsMax; performance.now() < endMs && !(await isEmpty());)
     await sleep(200);
 }
 

@@ -30,13 +30,14 @@ export function measureSide<T extends object>(name: string, [command, ...argv]: 
 }
 
 /** Runs scripts/peers/NAME.mjs. For `argv`, see peer.mjs in that folder. */
-export function measurePeer<T extends object>(
-  name: string,
-  argv: readonly (string | number)[],
-  node: string = process.execPath,
-): Promise<T> {
+export function measurePeer<T extends object>(name: string, argv: readonly (string | number)[]): Promise<T> {
   const script = join(root, 'scripts', 'peers', `${name}.mjs`);
-  return measureSide(name, [...(name === 'restate' ? onlyLoopback : []), node, script, ...argv.map(String)]);
+  return measureSide(name, [
+    ...(name === 'restate' ? onlyLoopback : []),
+    process.execPath,
+    script,
+    ...argv.map(String),
+  ]);
 }
 
 /** The figures as metrics whose names begin with `side` and a dot. */

@@ -34,7 +34,7 @@ const groups = {
 };
 
 function setup(hooks) {
-  // An import of node:http reads all its exports, and since Node.js 22 one of them loads the whole of `fetch`.
+  // An import of node:http reads all its exports, and one of them loads the whole of `fetch`.
   hooks.onResolve({ filter: /^node:http$/ }, ({ path }) => ({ path, namespace: 'builtin' }));
   hooks.onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
     contents: `module.exports = process.getBuiltinModule('${path}');`,

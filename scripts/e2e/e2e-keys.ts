@@ -51,7 +51,7 @@ async function submitAll(isRepeat: boolean): Promise<void> {
 async function restart(): Promise<void> {
   await server.program.stop('SIGKILL');
   server = await startTaskd(argv);
-  for (const endMs = performance.now() + loadMsMax; ; ) {
+  for (const endMs = performance.now() + loadMsMax; ;) {
     try {
       await client.apps.stats(app);
       return;

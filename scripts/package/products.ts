@@ -49,7 +49,7 @@ async function compile(project: string, file: string): Promise<void> {
   // A link would need special rights on Windows.
   await cp(join(root, 'node_modules', 'zod'), join(project, 'node_modules', 'zod'), { recursive: true });
   const types = ['--typeRoots', join(root, 'node_modules', '@types'), '--types', 'node'];
-  const options = ['--strict', '--module', 'nodenext', '--target', 'es2022', ...types];
+  const options = ['--strict', '--module', 'nodenext', '--target', 'es2025', ...types];
   await run(project, process.execPath, join(root, 'node_modules/typescript/bin/tsc'), ...options, file);
 }
 

@@ -13,12 +13,6 @@ import { measureAwaited, receiptOf } from '../../build/scripts/bench/awaited-fig
 import { increment, measureSteps } from '../../build/scripts/bench/steps-figures.js';
 import { dial, freePort, inFlight, peer, seconds, size, start, words } from './peer.mjs';
 
-// The SDK needs this function, which Node.js 20 lacks.
-Promise.withResolvers ??= () => {
-  const parts = {};
-  parts.promise = new Promise((resolve, reject) => Object.assign(parts, { resolve, reject }));
-  return parts;
-};
 // The SDK reads this when it loads.
 process.env.RESTATE_LOGGING = 'ERROR';
 const restate = await import('@restatedev/restate-sdk');

@@ -12,7 +12,7 @@ export interface Declarations {
 /** Adds parentheses if the type would otherwise fall apart beside an operator. `loose` matches the weaker operators. */
 function operand(text: string, loose = /[|&⇒]|^readonly /): string {
   let outer = text.replaceAll('=>', '⇒');
-  for (const inner = /[([{<][^()[\]{}<>]*[)\]}>]/g; inner.test(outer); ) outer = outer.replace(inner, '');
+  for (const inner = /[([{<][^()[\]{}<>]*[)\]}>]/g; inner.test(outer);) outer = outer.replace(inner, '');
   return loose.test(outer) ? `(${text})` : text;
 }
 

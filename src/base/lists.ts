@@ -1,4 +1,4 @@
-/** Compares, sorts and groups the items of lists. */
+/** Compares and sorts the items of lists. */
 
 type List = readonly unknown[] | null | undefined;
 
@@ -10,16 +10,4 @@ export function isSameList(a: List, b: List): boolean {
 /** Orders texts by their code units, which is the same in every locale. */
 export function compareTexts(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
-}
-
-/** Like `Map.groupBy`, which Node.js 20 lacks. */
-export function groupedBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
 }

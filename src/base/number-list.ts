@@ -103,7 +103,7 @@ function mergeSome(a: Float64Array, b: Float64Array, to: Float64Array, i: number
 /** Returns the index of the last number that is at most `value`, or -1. */
 export function lastAtMost(sorted: ArrayLike<number>, value: number): number {
   let low = 0;
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (sorted[middle]! <= value) low = middle + 1;
     else high = middle;

@@ -11,7 +11,6 @@
  *    sources, and retry in the next scan.
  */
 
-import { groupedBy } from '../base/lists.js';
 import type { Clock } from '../runtime/clock.js';
 import { type FileInfo, fileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
 import { withSlashes } from '../runtime/node/slashes.js';
@@ -418,5 +417,5 @@ const isFound = ({ saved }: Source): boolean => saved.state === 'found';
 const isCopy = ({ saved }: Source): boolean => saved.isCopy;
 
 function byGroup(files: readonly Found[]): Map<string, Found[]> {
-  return groupedBy(files, ({ group }) => group);
+  return Map.groupBy(files, ({ group }) => group);
 }

@@ -147,7 +147,7 @@ function resultOf(message: unknown): Uint8Array {
   if (message === undefined) return new Uint8Array(0);
   let bytes = Buffer.from(JSON.stringify(message));
   const text = textOf(message);
-  for (let kept = Math.min(text.length, runArgumentsBytesMax); bytes.length > runArgumentsBytesMax; ) {
+  for (let kept = Math.min(text.length, runArgumentsBytesMax); bytes.length > runArgumentsBytesMax;) {
     kept = Math.floor(kept * 0.9);
     bytes = Buffer.from(JSON.stringify(`${text.slice(0, kept)}… (the message has ${text.length} characters)`));
   }

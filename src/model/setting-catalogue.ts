@@ -34,13 +34,7 @@ export interface Rate {
  * or takes over, such runs wait up to 3 s, so that all workers can reconnect first.
  */
 export type Strategy =
-  | 'least-dispatched'
-  | 'round-robin'
-  | 'random'
-  | 'consistent-hash'
-  | 'failover'
-  | 'failover-last'
-  | `plugin:${string}`;
+  'least-dispatched' | 'round-robin' | 'random' | 'consistent-hash' | 'failover' | 'failover-last' | `plugin:${string}`;
 
 /** Names with values that describe a run, such as `{ tenant: 'acme' }`. `runs.search` finds runs by them. */
 export type Labels = Readonly<Record<string, string>>;

@@ -81,7 +81,7 @@ export function appNamedBy({ type, value }: TypedRecord): number | undefined {
   const appTag = 8 * (type === taskd.RecordType.RUN_SIGNAL ? 9 : 1);
   const reader = new FieldReader();
   let appId: number | undefined;
-  for (reader.begin(value, 0, value.length); reader.hasMore; ) {
+  for (reader.begin(value, 0, value.length); reader.hasMore;) {
     const tag = reader.number();
     if (tag === appTag) appId = reader.number();
     else reader.skip(tag);

@@ -106,17 +106,7 @@ export interface Files {
 }
 
 export type FileErrorCode =
-  | 'ENOENT'
-  | 'EEXIST'
-  | 'EACCES'
-  | 'ENOSPC'
-  | 'EIO'
-  | 'EMFILE'
-  | 'ENOTDIR'
-  | 'EROFS'
-  | 'LOCKED'
-  | 'NO_LOCKS'
-  | 'OTHER';
+  'ENOENT' | 'EEXIST' | 'EACCES' | 'ENOSPC' | 'EIO' | 'EMFILE' | 'ENOTDIR' | 'EROFS' | 'LOCKED' | 'NO_LOCKS' | 'OTHER';
 
 /** An error of the file system. For rare errors, `code` is `OTHER`, and `cause` has the details. */
 export class FileError extends Error {

@@ -150,13 +150,7 @@ export interface Net {
 }
 
 export type NetErrorCode =
-  | 'ECONNREFUSED'
-  | 'ECONNRESET'
-  | 'ETIMEDOUT'
-  | 'EADDRINUSE'
-  | 'EACCES'
-  | 'ENOTFOUND'
-  | 'OTHER';
+  'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT' | 'EADDRINUSE' | 'EACCES' | 'ENOTFOUND' | 'OTHER';
 
 export class NetError extends Error {
   override readonly name = 'NetError';

@@ -51,7 +51,7 @@ export async function readFile(files: Files, path: string, bytesMax: number): Pr
  * Makes a new folder durable, by syncing every folder above it. The direct parent isn't enough, as it may be new too.
  */
 export async function syncParents(files: Files, folder: string): Promise<void> {
-  for (let at = folder; at !== parentOf(at); ) {
+  for (let at = folder; at !== parentOf(at);) {
     at = parentOf(at);
     try {
       await files.syncFolder(at);
@@ -89,7 +89,7 @@ const hashStepBytes = 1024 * 1024;
 /** Reads a whole file into `hasher`, and returns its size. */
 export async function hashFile(handle: FileHandle, hasher: Hasher): Promise<number> {
   const buffer = Buffer.allocUnsafeSlow(Math.min(hashStepBytes, (await handle.size()) + 1));
-  for (let size = 0; ; ) {
+  for (let size = 0; ;) {
     const count = await handle.read(buffer, size);
     hasher.update(buffer.subarray(0, count));
     size += count;

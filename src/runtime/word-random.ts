@@ -25,7 +25,7 @@ export abstract class WordRandom implements Random {
 
   bytes(length: number): Uint8Array {
     const out = new Uint8Array(length);
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       let word = this.u32();
       for (let i = 0; i < 4 && at < length; i++, at++) {
         out[at] = word;

@@ -34,7 +34,7 @@ export class TimeSkipper {
 
   /** One call at a time. */
   async advance(ms: number): Promise<void> {
-    for (let leftMs = ms; ; ) {
+    for (let leftMs = ms; ;) {
       const nextMs = await this.#rest(leftMs);
       if (leftMs === 0) break;
       const stepMs = Math.min(leftMs, Math.ceil(nextMs));
@@ -52,7 +52,7 @@ export class TimeSkipper {
     const sinceMs = clock.monotonicMs();
     let hasWarned = false;
     // A record in one shard can cause a record in another, so rest takes two checks with no new record between them.
-    for (let before = -1; ; ) {
+    for (let before = -1; ;) {
       const records = this.#isBusy() ? -1 : await this.#check();
       const nextMs = records < 0 ? 0 : this.#nextWakeMs();
       if (nextMs > 0 && records === before) return nextMs;

@@ -24,7 +24,7 @@ const fields: Readonly<Record<string, (record: ConsumerRecord) => Piece | readon
  */
 export function parseFormat(text: string): (record: ConsumerRecord) => Uint8Array {
   const parts: (string | (typeof fields)[string])[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const pair = text.slice(at, at + 2);
     const field = pair[0] === '%' ? fields[pair[1] ?? ''] : undefined;
     if (pair[0] === '%' && field === undefined) {

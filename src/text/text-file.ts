@@ -43,7 +43,7 @@ function readUpTo(descriptor: number, bytesMax: number): Buffer | undefined {
   const stats = fstatSync(descriptor);
   if (stats.isFile() && stats.size > bytesMax) return undefined;
   let bytes = Buffer.allocUnsafe(stats.size + 4_096);
-  for (let length = 0; length <= bytesMax; ) {
+  for (let length = 0; length <= bytesMax;) {
     if (length === bytes.length) bytes = Buffer.concat([bytes], Math.min(2 * length, bytesMax + 1));
     const count = readSync(descriptor, bytes, length, bytes.length - length, null);
     if (count === 0) return bytes.subarray(0, length);

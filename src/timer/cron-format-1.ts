@@ -20,7 +20,7 @@ const expressionLengthMax = 256;
 const numbers = String.raw`(?:\*|\d{1,2}(?:-\d{1,2})?)(?:\/\d{1,2})?`;
 /**
  * For each field, the pattern that each of its comma-separated items must match. Without this check, `cron-parser`
- * would accept `JANFEB` as month 12.
+ * would accept more than the first release did, such as `FRI-SUN`.
  */
 const items: readonly RegExp[] = [
   new RegExp(`^${numbers}$`),
@@ -28,7 +28,7 @@ const items: readonly RegExp[] = [
   new RegExp(`^${numbers}$`),
   new RegExp(`^(?:${numbers}|\\?|L)$`),
   /^(?:\*|(?:\d{1,2}|[A-Z]{3})(?:-(?:\d{1,2}|[A-Z]{3}))?)(?:\/\d{1,2})?$/i,
-  /^(?:(?:[*?]|(?:\d|[A-Z]{3})(?:-(?:\d|[A-Z]{3}))?)(?:\/\d)?|(?:\d|[A-Z]{3})(?:L|#\d))$/i,
+  /^(?!(?!0|SUN).+-SUN)(?:(?:[*?]|(?:\d|[A-Z]{3})(?:-(?:\d|[A-Z]{3}))?)(?:\/\d)?|(?:\d|[A-Z]{3})(?:L|#\d))$/i,
 ];
 
 export function readFormat1(expression: string): CronRules {

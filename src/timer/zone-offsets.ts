@@ -99,7 +99,7 @@ export class ZoneOffsets implements Zone {
     const blockEnd = blockStart + blockSec;
     let startSec = blockStart;
     let offsetSec = this.#offsetAt(blockStart);
-    for (let from = blockStart; from < blockEnd; ) {
+    for (let from = blockStart; from < blockEnd;) {
       const to = Math.min(from + sampleSec, blockEnd);
       if (this.#offsetAt(to) === offsetSec) {
         from = to;

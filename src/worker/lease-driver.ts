@@ -521,7 +521,7 @@ export class LeaseDriver {
     const payMs = this.#batching?.payDue(beganMs);
     // The messages that `#flush` queues are sent together with the announcements of starts.
     this.#flush();
-    for (let now = beganMs; now - beganMs < pumpMs; ) {
+    for (let now = beganMs; now - beganMs < pumpMs;) {
       const attempts = this.#next(now);
       if (attempts.length === 0) {
         this.#flush();

@@ -19,7 +19,7 @@ export async function removeReplaced<L extends HeldLease>(
   // search finds the first of them.
   const leases = [...folder.byToken.values()];
   let kept = 0;
-  for (let end = leases.length; kept < end; ) {
+  for (let end = leases.length; kept < end;) {
     const middle = (kept + end) >>> 1;
     const { mark } = leases[middle]!;
     if (mark === undefined || (await isInLog(mark))) kept = middle + 1;

@@ -43,5 +43,5 @@ t.test('after any changes, it has the entries of a Map whose first key is delete
       return [...map].join() === [...plain].join();
     });
   });
-  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 300 }));
+  await t.resolves(fc.assert(property, { seed: 1, numRuns: 300 }));
 });

@@ -8,15 +8,14 @@ t.test('the CRC of "123456789" is the published check value', (t) => {
   t.end();
 });
 
-t.test('`crc32Range` returns the CRC of the bytes in the range', (t) => {
-  fc.assert(
+t.test('`crc32Range` returns the CRC of the bytes in the range', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), fc.nat(300), (bytes, a, b) => {
       const from = Math.min(a, b, bytes.length);
       const to = Math.min(Math.max(a, b), bytes.length);
       return crc32Range(bytes, from, to) === crc32(bytes.subarray(from, to));
     }),
   );
-  t.end();
 });
 
 t.test('no bytes leave the seed as it is', async (t) => {

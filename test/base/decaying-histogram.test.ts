@@ -2,9 +2,9 @@ import { DecayingHistogram } from '../../src/base/decaying-histogram.js';
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 
-t.test('a percentile is at most a tenth too high', (t) => {
+t.test('a percentile is at most a tenth too high', async () => {
   const values = fc.array(fc.double({ min: 0.002, max: 1e6, noNaN: true }), { minLength: 1, maxLength: 200 });
-  fc.assert(
+  await fc.assert(
     fc.property(values, fc.integer({ min: 1, max: 100 }), (given, percent) => {
       const histogram = new DecayingHistogram(1_000);
       for (const value of given) histogram.record(value);
@@ -13,7 +13,6 @@ t.test('a percentile is at most a tenth too high', (t) => {
       return found >= exact * 0.999_999 && found <= exact * 1.100_001;
     }),
   );
-  t.end();
 });
 
 t.test('old values lose their weight, and values of any size are accepted', (t) => {

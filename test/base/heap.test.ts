@@ -2,9 +2,9 @@ import { Heap } from '../../src/base/heap.js';
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 
-t.test('the first entry has the lowest key after any additions, changes and removals', (t) => {
+t.test('the first entry has the lowest key after any additions, changes and removals', async () => {
   const step = fc.record({ kind: fc.nat(4), which: fc.nat(20), key: fc.nat(10) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300, size: 'max' }), (steps) => {
       const entries = Array.from({ length: 21 }, () => ({ key: 0, index: -1 }));
       const heap = new Heap<(typeof entries)[number]>((a, b) => a.key < b.key);
@@ -26,5 +26,4 @@ t.test('the first entry has the lowest key after any additions, changes and remo
     }),
     { numRuns: 100 },
   );
-  t.end();
 });

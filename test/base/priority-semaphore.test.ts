@@ -2,10 +2,10 @@ import { PrioritySemaphore } from '../../src/base/priority-semaphore.js';
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 
-t.test('the slots in use are limited, and users of the same kind take turns', (t) => {
+t.test('the slots in use are limited, and users of the same kind take turns', async () => {
   // In each step, a user requests a slot, or the oldest slot in use is released. Users below 10 are urgent.
   const step = fc.oneof(fc.record({ who: fc.nat(29) }), fc.constant('done' as const));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 5 }), fc.array(step, { maxLength: 400 }), (runningMax, steps) => {
       const queue = new PrioritySemaphore<number>(runningMax);
       const isUrgent = (who: number): boolean => who < 10;
@@ -52,7 +52,6 @@ t.test('the slots in use are limited, and users of the same kind take turns', (t
     }),
     { numRuns: 300 },
   );
-  t.end();
 });
 
 t.test('urgent users get slots first', (t) => {

@@ -34,8 +34,8 @@ const instance: Arbitrary<Instance> = fc.record(
   plain,
 );
 
-t.test('encoded lists are decoded unchanged', (t) => {
-  fc.assert(
+t.test('encoded lists are decoded unchanged', async (t) => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(name, fc.array(instance, { maxLength: 4 })), { maxLength: 5 }), (all) => {
       const lists = new CachedLists();
       for (const [service, instances] of all) lists.put(targetOf(service, { selector: 'a=b' }), instances);
@@ -47,12 +47,11 @@ t.test('encoded lists are decoded unchanged', (t) => {
     }),
     { numRuns: 50 },
   );
-  t.end();
 });
 
-t.test('damaged and random bytes are recognised', (t) => {
+t.test('damaged and random bytes are recognised', async (t) => {
   const lists = new CachedLists();
-  lists.put(targetOf('shop', {}), [fc.sample(instance, { numRuns: 1, seed: 1 })[0]!]);
+  lists.put(targetOf('shop', {}), [(await fc.sample(instance, { numRuns: 1, seed: 1 }))[0]!]);
   const written = lists.encode();
   const random = new SeededRandom(1);
   for (let bit = 0; bit < written.length * 8; bit++) {
@@ -64,11 +63,10 @@ t.test('damaged and random bytes are recognised', (t) => {
     if (CachedLists.decode(written.subarray(0, length)) !== undefined) t.fail(`${length} bytes`);
   }
   for (let i = 0; i < 1_000; i++) t.equal(CachedLists.decode(random.bytes(random.below(200))), undefined);
-  t.end();
 });
 
-t.test('newer lists replace older ones, and their number is limited', (t) => {
-  const [old, young] = fc.sample(instance, { numRuns: 2, seed: 2 });
+t.test('newer lists replace older ones, and their number is limited', async (t) => {
+  const [old, young] = await fc.sample(instance, { numRuns: 2, seed: 2 });
   const before = new CachedLists();
   before.put(targetOf('a', {}), [old!]);
   before.put(targetOf('b', {}), [old!]);
@@ -80,5 +78,4 @@ t.test('newer lists replace older ones, and their number is limited', (t) => {
   for (let i = 0; i < cachedListsMax - 1; i++) now.put(targetOf(`s${i}`, {}), []);
   t.equal(now.find(targetOf('b', {})), undefined, 'the list that changed longest ago is dropped');
   t.same(now.find(targetOf('a', {})), [young]);
-  t.end();
 });

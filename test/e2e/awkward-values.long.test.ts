@@ -39,7 +39,7 @@ const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
 const tell = (message: unknown): unknown => child.stdin.write(`${JSON.stringify(message)}\n`);
 async function ask<T>(request: string): Promise<T> {
   tell(request);
-  return JSON.parse((await lines.next()).value);
+  return JSON.parse((await lines.next()).value!);
 }
 
 const client = new TaskdClient({ servers });

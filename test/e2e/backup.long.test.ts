@@ -87,7 +87,7 @@ await t.test('a backup of a standalone server is restored with all kinds of data
   t.match(await groups.describe('billing'), { partitions });
   // Runs reach the history a moment after their end, or after the start of the server.
   const found = new Set<string>();
-  for (const endMs = Date.now() + 30_000; !found.has(before[0]!) && Date.now() < endMs; ) {
+  for (const endMs = Date.now() + 30_000; !found.has(before[0]!) && Date.now() < endMs;) {
     for await (const { id } of runs.history({ app: 'shop' })) found.add(id);
   }
   t.ok(found.has(before[0]!), 'the history');

@@ -64,7 +64,7 @@ async function result(processor: string, given: unknown): Promise<object> {
 }
 
 t.test('the worker in Java', async (t) => {
-  needs('a JDK 17 or later', 'default-jdk-headless', ['javac', '--version'], /^javac (1[7-9]|[2-9]\d)/);
+  needs('a JDK 25 or later', 'openjdk-25-jdk-headless', ['javac', '--version'], /^javac (2[5-9]|[3-9]\d)/);
   const jars = await mavenJars(join(root, 'examples', 'http-worker'));
   const stop = await start(t, 'java', 'Worker.java', ['-XX:TieredStopAtLevel=1', '-cp', join(jars, '*')]);
   t.match(await result('shout', { name: 'Zoë "b"\n', job: 1 }), { result: 'HELLO ZOË "B"\n' });

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describeConfigsV4, incrementalAlterConfigsV1 } from '@platformatic/kafka';
+import { describeConfigsV4, incrementalAlterConfigsV1 } from '@platformatic/kafka/apis';
 import { kafkaClassPath, type LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
 import { ErrorCode } from '../../src/base/errors.js';
 import { parseServers } from '../../src/discovery/name-servers.js';

@@ -1,5 +1,6 @@
 /** Tests of SASL logins that expire, on a real Kafka. kafka.long.test.ts runs them. */
-import { alterUserScramCredentialsV0, type Connection } from '@platformatic/kafka';
+import type { Connection } from '@platformatic/kafka';
+import { alterUserScramCredentialsV0 } from '@platformatic/kafka/apis';
 import { parseKafkaUrl } from '../../src/programs/hosting/kafka-url.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { kafkaCluster } from '../../src/server/kafka/open-kafka.js';

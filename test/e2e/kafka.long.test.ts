@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createTopicsV7, deleteTopicsV6 } from '@platformatic/kafka';
+import { createTopicsV7, deleteTopicsV6 } from '@platformatic/kafka/apis';
 import { fetchJars, kafkaProblem, LocalKafka } from '../../scripts/e2e/kafka/local-kafka.js';
 import { LocalStore } from '../../scripts/e2e/kafka/local-store.js';
 import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/support/programs.js';

@@ -64,7 +64,9 @@ function edited(json: unknown, [choice = 0, ...choices]: readonly number[]): unk
 }
 
 t.test('Python reads each edit that is accepted', async (t) => {
-  const choices = fc.sample(fc.array(fc.noBias(fc.nat()), { minLength: 8, maxLength: 8 }), 10 * payloads.length);
+  const choices = await fc.sample(fc.array(fc.noBias(fc.nat()), { minLength: 8, maxLength: 8 }), {
+    numRuns: 10 * payloads.length,
+  });
   const edits = choices.flatMap((each, i) => {
     const old = payloads[i % payloads.length]!;
     const json = jsonText([edited((foreignValue(old.json) as unknown[])[0], each)]);

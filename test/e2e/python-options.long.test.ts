@@ -21,7 +21,7 @@ for (const client of ['Client', 'AsyncClient']) {
     const child = spawn(python, [program, client, stage.url], { stdio: ['pipe', 'pipe', 'inherit'] });
     t.teardown(() => void child.kill());
     const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-    const read = async () => JSON.parse((await lines.next()).value);
+    const read = async () => JSON.parse((await lines.next()).value!);
     const caller = pythonCaller(async (call) => {
       child.stdin.write(`${JSON.stringify(call)}\n`);
       const { answer, error } = await read();

@@ -173,7 +173,7 @@ export async function checkReleases({ name, size }: (typeof clusters)[number]): 
 
       for (const app of apps) {
         const last = app === 'late' ? ['last before the kill'] : [];
-        const again = (processor) => client.runs.submit(app, { processor, idempotencyKey: 'order-17' });
+        const again = (processor: string) => client.runs.submit(app, { processor, idempotencyKey: 'order-17' });
         const duplicate = { id: answers.stored[`idempotency key of ${app}`], isDuplicate: true };
         t.strictSame(await again('echo'), duplicate);
         // From 0.5.0 on, a shard stores the processor of a key's run.

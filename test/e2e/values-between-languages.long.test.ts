@@ -50,7 +50,7 @@ function content(value: unknown): unknown {
   );
 }
 
-const values = fc.sample(carriedValue, cases(150));
+const values = await fc.sample(carriedValue, { numRuns: cases(150) });
 
 const describe = async ({ value }: { value: unknown }, { waitFor }: TaskContext): Promise<object> => ({
   arguments: seen(value),

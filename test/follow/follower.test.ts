@@ -80,7 +80,7 @@ for (const isKilled of [false, true]) {
   t.test(`a new file with the same name and content is read from its beginning, ${when}`, async (t) => {
     const rig = await following(t);
     // Let the time of birth differ.
-    for (const sinceMs = Date.now(); Date.now() < sinceMs + 12; ) fs.statSync(rig.folder);
+    for (const sinceMs = Date.now(); Date.now() < sinceMs + 12;) fs.statSync(rig.folder);
     rig.remove('app.log');
     rig.append('app.log', 'one\ntwo\n');
     t.same(await rig.pass(4_000), ['one', 'two']);

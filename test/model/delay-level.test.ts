@@ -10,8 +10,8 @@ import {
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 
-t.test('a record gets the longest level that ends at least a second before the record is due', (t) => {
-  fc.assert(
+t.test('a record gets the longest level that ends at least a second before the record is due', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: -delayMsMax, max: delayMsMax }), (leftMs) => {
       const level = delayLevelFor(leftMs);
       if (leftMs < 2_000) return level === lastDelayLevel;
@@ -19,7 +19,6 @@ t.test('a record gets the longest level that ends at least a second before the r
       return level === lastDelayLevel - 1 || delaySpanMs(level + 1) + 1_000 > leftMs;
     }),
   );
-  t.end();
 });
 
 t.test('a record with any delay is moved at most 40 times', (t) => {

@@ -19,7 +19,7 @@ await t.test('entries are popped by time and then by order, even if others were 
     { weight: 1, arbitrary: fc.record({ remove: fc.nat() }) },
     { weight: 1, arbitrary: fc.constant('pop' as const) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 120 }), (commands) => {
       const heap = new DueHeap<Entry>();
       let model: Entry[] = [];

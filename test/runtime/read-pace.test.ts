@@ -144,7 +144,7 @@ t.test('reads that delay syncs are slowed down until only a few syncs are late',
   t.end();
 });
 
-t.test('however long syncs take, reads never wait long and reach their minimum rate', (t) => {
+t.test('however long syncs take, reads never wait long and reach their minimum rate', async () => {
   const worlds = fc.record({
     syncMs: fc.double({ min: 0.1, max: 30, noNaN: true }),
     readMs: fc.double({ min: 0.1, max: 2, noNaN: true }),
@@ -154,7 +154,7 @@ t.test('however long syncs take, reads never wait long and reach their minimum r
     noiseShare: fc.double({ min: 0, max: 0.5, noNaN: true }),
   });
   const atFloorMs = (bytes * 1_000) / backgroundBytesPerSecondMin;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), worlds, (seed, world) => {
       const { bytesPerSecond, longestWaitMs } = run(seed, { ...world, seconds: 12 });
       // The steps of the simulation make each wait a little longer.
@@ -164,5 +164,4 @@ t.test('however long syncs take, reads never wait long and reach their minimum r
     }),
     { numRuns: 40 },
   );
-  t.end();
 });

@@ -91,7 +91,7 @@ t.test(
 t.test('only the quick suite draws fewer cases', async (t) => {
   const drawing = `import { cases } from '../support/cases.js'; import fc from '../support/seeded-check.js';
     for (let seed = 0; seed < cases(20); seed++) t.pass();
-    fc.assert(fc.property(fc.nat(), () => t.pass()), { numRuns: 300 });`;
+    await fc.assert(fc.property(fc.nat(), () => t.pass()), { numRuns: 300 });`;
   const clone = cloneWith(t, { 'a/one': drawing, 'a/two.long': drawing });
   t.match(clone.node('scripts/test.cjs').out, /\n32 passed/);
   t.match(clone.node('scripts/test.cjs', '--all').out, /\n640 passed/);

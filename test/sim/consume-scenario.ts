@@ -125,7 +125,7 @@ export async function runConsumeSeed(seed: number, options: ScenarioOptions = {}
     faults.stop();
     consume.settle();
     // Handlers may be slow, and many records may wait. So continue as long as records are being handled.
-    for (let before = -1; before !== consume.checks.handled; ) {
+    for (let before = -1; before !== consume.checks.handled;) {
       before = consume.checks.handled;
       if (await world.run({ untilMs: world.nowMs + settleMs, until: () => consume.isSettled })) break;
     }

@@ -172,7 +172,7 @@ class FullDisk {
     // If only one of three disks is full, the other brokers go on, so nothing is refused.
     const isFull = (): boolean =>
       this.#isOneOfThree ? this.#small[0]!.disk.space().freeBytes < 40_000 : this.counts.refused > 0;
-    for (this.counts.refused = 0; !isFull(); ) await one().catch((error: unknown) => this.#failed(runtime, error));
+    for (this.counts.refused = 0; !isFull();) await one().catch((error: unknown) => this.#failed(runtime, error));
     return ids;
   }
 

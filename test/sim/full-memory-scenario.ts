@@ -115,7 +115,7 @@ class FullMemory {
     this.step = 'work resumes';
     const task = (n: number): void => void this.#open.delete(n);
     await new Worker({ servers, runtime, app: 'backlog', slots: 100, processors: { task } }).start();
-    for (const wanted = counts.accepted + 500; counts.accepted < wanted; ) await flood(1);
+    for (const wanted = counts.accepted + 500; counts.accepted < wanted;) await flood(1);
     while (this.#open.size > 0) await elapse(clock, 1_000);
     this.step = 'no fire is lost';
     for (let dueMs = Math.min(...this.#fires), lastMs = clock.wallMs(); dueMs <= lastMs; dueMs += fireMs) {

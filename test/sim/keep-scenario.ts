@@ -60,9 +60,9 @@ async function check(partition: Partition, ledger: Ledger): Promise<void> {
   const end = partition.highWatermark;
   if (end < ledger.acknowledgedEnd)
     throw new Error(`the log ends at ${end}, but records up to ${ledger.acknowledgedEnd} were acknowledged`);
-  for (let offset = partition.logStart; offset < end; ) {
+  for (let offset = partition.logStart; offset < end;) {
     for (const chunk of await partition.log.read(offset, 2_000)) {
-      for (let at = 0; at < chunk.length; ) {
+      for (let at = 0; at < chunk.length;) {
         const header = readBatch(chunk, at);
         if (typeof header === 'string') throw new Error(`offset ${offset}: ${header}`);
         readRecords(chunk.subarray(at + headerBytes, at + header.length), header.baseOffset, 1, (record) => {

@@ -60,7 +60,7 @@ function readLog(disk: SimDisk, folder: string): OnDisk[] {
     const file = disk.file(path);
     const bytes = new Uint8Array(file.size);
     file.read(bytes, 0);
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const header = readBatch(bytes, position);
       if (typeof header === 'string') break;
       const { baseOffset: base, length } = header;

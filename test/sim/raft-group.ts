@@ -150,7 +150,7 @@ export class RaftGroup {
 
   /** Runs until `isDone` returns true, for at most `ms`. Returns whether it did. */
   run(ms: number, isDone: () => boolean = () => false): boolean {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs && !isDone(); ) this.step();
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs && !isDone();) this.step();
     return isDone();
   }
 

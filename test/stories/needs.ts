@@ -2,13 +2,7 @@
 import { fieldsIn, type Story, uses } from './story.js';
 
 export type HostName =
-  | 'Node.js inline'
-  | 'Node.js process'
-  | 'Node.js kit'
-  | 'Python sync'
-  | 'Python async'
-  | 'Python pool'
-  | 'Python kit';
+  'Node.js inline' | 'Node.js process' | 'Node.js kit' | 'Python sync' | 'Python async' | 'Python pool' | 'Python kit';
 
 interface Need {
   readonly lackedBy: readonly HostName[];

@@ -72,7 +72,7 @@ export class PagingRig {
    */
   async events(path: string, name: string, count: number): Promise<Json[]> {
     const found: Json[] = [];
-    for (let id = ''; found.length < count; ) {
+    for (let id = ''; found.length < count;) {
       const event = await this.#firstEvent(path, name, id);
       id = /^id: (.*)/m.exec(event)![1]!;
       found.push(JSON.parse(/^data: (.*)/m.exec(event)![1]!));

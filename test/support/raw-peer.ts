@@ -42,7 +42,7 @@ export class RawPeer {
 
   private constructor(socket: Socket) {
     this.socket = socket;
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.bytes += chunk.length;
       const skipped = Math.min(this.#preface, chunk.length);
       this.#preface -= skipped;

@@ -20,7 +20,7 @@ export function makeProject(): { readonly folder: string; remove(): void } {
 /** Type-checks files of a project. Returns the compiler's messages, or an empty text if there is no error. */
 export function typeCheck(folder: string, files: readonly string[], options: object = {}): string {
   const compilerOptions = {
-    ...{ target: 'ES2022', module: 'NodeNext', strict: true, skipLibCheck: false, types: ['node'] },
+    ...{ target: 'ES2025', module: 'NodeNext', strict: true, skipLibCheck: false, types: ['node'] },
     ...{ noEmit: true, preserveSymlinks: true, ...options },
   };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files }));

@@ -120,7 +120,7 @@ t.test(
 
 t.test('a formatted instant is parsed back in any zone, and other text is parsed or refused', async () => {
   const zones = fc.constantFrom('UTC', 'Europe/Berlin', 'America/New_York', 'Asia/Kathmandu', 'Australia/Lord_Howe');
-  fc.assert(
+  await fc.assert(
     fc.property(zones, fc.integer({ min: 0, max: 4_000_000_000 }), (zone, seconds) =>
       inZone(zone, () => {
         const ms = seconds * 1_000;
@@ -136,7 +136,7 @@ t.test('a formatted instant is parsed back in any zone, and other text is parsed
     { seed, numRuns: 500 },
   );
   const pieces = fc.constantFrom('2030', '-', '/', '.', '01', '31', 'T', ' ', '08', ':', 'Z', '+', '@', 'Jan', '5');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(pieces, { maxLength: 12 }), (each) => {
       try {
         return Number.isSafeInteger(parseInstant(each.join('')));

@@ -33,7 +33,7 @@ t.test('JSON is read and written as lossless-json does it, also with repeated ke
     outcome(losslessValue, text) === outcome(parse, text) &&
     jsonText(foreignValue(text), 2) ===
       stringify(parse(text, null, { onDuplicateKey: (key) => key.newValue }), null, 2);
-  fc.assert(fc.property(json, isSame), settings);
+  await fc.assert(fc.property(json, isSame), settings);
   t.ok(isSame('[{},[],{"a":[1.0],"a":[ 1.0 ]}]'));
   t.equal(jsonText([1n, undefined, { toJSON: () => 2n }]), '[1,null,2]');
   const nested = (depth: number): string => `${'['.repeat(depth)}1.0${']'.repeat(depth)}`;

@@ -38,7 +38,7 @@ t.test('the error for invalid JSON gives the position and the reason', async (t)
 });
 
 t.test('JSON is printed with the same meaning, and with escaped control characters', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json({ stringUnit: 'binary' }), (text) => {
       const shown = jsonText(payloadValue(Buffer.from(text)), 2);
       return JSON.stringify(JSON.parse(shown)) === JSON.stringify(JSON.parse(text));

@@ -152,7 +152,7 @@ t.test('random text is parsed or refused with a known error, and written duratio
     fc.array(pieces, { maxLength: 8 }).map((each) => each.join('')),
   );
   const parsers = [parseDuration, parsePeriod, parseDurations, parseBytes, parseRate, parsePercentage, parseRunId];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...parsers), text, (parse, value) => {
       try {
         const read = parse(value);
@@ -170,7 +170,7 @@ t.test('random text is parsed or refused with a known error, and written duratio
     ['s', 1_000],
     ['ms', 1],
   ] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(50), { minLength: 5, maxLength: 5 }), fc.constantFrom('', ' '), (amounts, space) => {
       const written = units.map(([unit], at) => `${amounts[at]}${space}${unit}`).join(space);
       return parsePeriod(written) === units.reduce((sum, [, ms], at) => sum + amounts[at]! * ms, 0);

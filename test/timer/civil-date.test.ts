@@ -2,10 +2,10 @@ import { civilFromDays, daysFromCivil, daysInMonth, weekday } from '../../src/ti
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 
-t.test('dates are the same as those of Date, from year 1 to 9999', (t) => {
+t.test('dates are the same as those of Date, from year 1 to 9999', async (t) => {
   const first = -719_162;
   const last = 2_932_896;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: first, max: last }), (days) => {
       const date = new Date(days * 86_400_000);
       const civil = civilFromDays(days);
@@ -27,5 +27,4 @@ t.test('dates are the same as those of Date, from year 1 to 9999', (t) => {
     [1, 3, 4, 6, 9, 11, 12].map((month) => daysInMonth(2026, month)),
     [31, 31, 30, 30, 30, 30, 31],
   );
-  t.end();
 });

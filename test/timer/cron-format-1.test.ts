@@ -34,6 +34,7 @@ const fires: readonly [expression: string, zone: string, fires: string][] = [
 const refused = [
   '5-1 * * * *',
   '0 0 * * FRI-MON',
+  '0 0 * * FRI-SUN',
   '0 0 15W * *',
   '0 0 L-3 * *',
   '0 0 * * 0,7',

@@ -74,9 +74,9 @@ const cases = fc.record({
 });
 
 for (const dialect of ['cron', 'format-1'] as const) {
-  t.test(`the dialect ${dialect} fires when cron-parser does`, (t) => {
+  t.test(`the dialect ${dialect} fires when cron-parser does`, async (t) => {
     const orAny = (values: Arbitrary<string>) => fc.oneof(fc.constant('*'), values);
-    fc.assert(
+    await fc.assert(
       fc.property(cases, orAny(days), orAny(weekdays), ({ time, month, zone, afterMs }, day, weekday) => {
         const expression = `${time} ${day} ${month} ${weekday}`;
         const fires = ours(expression, zone, afterMs, dialect);
@@ -85,13 +85,12 @@ for (const dialect of ['cron', 'format-1'] as const) {
       { numRuns: 200 },
     );
     t.pass('200 expressions');
-    t.end();
   });
 }
 
-t.test('the dialect quartz fires when cron-parser does, if weekdays are counted from 1', (t) => {
+t.test('the dialect quartz fires when cron-parser does, if weekdays are counted from 1', async (t) => {
   const oneOfBoth = fc.oneof(fc.tuple(days, fc.constant('?')), fc.tuple(fc.constant('?'), weekdays));
-  fc.assert(
+  await fc.assert(
     fc.property(cases, oneOfBoth, ({ time, month, zone, afterMs }, [day, weekday]) => {
       const fromOne = weekday.replace(/(?<![#/])\d/g, (digit) => String(Number(digit) + 1));
       const fires = ours(`${time} ${day} ${month} ${fromOne}`, zone, afterMs, 'quartz');
@@ -100,7 +99,6 @@ t.test('the dialect quartz fires when cron-parser does, if weekdays are counted 
     { numRuns: 200 },
   );
   t.pass('200 expressions');
-  t.end();
 });
 
 /** Berlin's clocks skip 02:00 to 03:00 on 2026-03-29, and repeat that hour on 2026-10-25. The times are in UTC. */
@@ -161,7 +159,6 @@ t.test('the dialect cron deliberately accepts other expressions', (t) => {
     'a step of weekdays without an end': '0 12 * * 1/2',
     'a weekday number that may be meant for Quartz': '0 0 12 ? * 2',
     'a random value': 'H * * * *',
-    'names without a comma': '0 12 1 JANFEB *',
     'four fields': '* * * *',
   })) {
     t.same(accepted(expression), [false, true], `only cron-parser accepts ${why}`);

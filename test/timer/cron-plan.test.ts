@@ -65,8 +65,8 @@ function ranged(min: number, max: number): Arbitrary<{ text: string; values: Set
   );
 }
 
-t.test('around changes of the UTC offset, fires are the same as in a minute-by-minute model', (t) => {
-  fc.assert(
+t.test('around changes of the UTC offset, fires are the same as in a minute-by-minute model', async () => {
+  await fc.assert(
     fc.property(fc.constantFrom(...changes), ranged(0, 59), ranged(0, 23), ([zone, around], minutes, hours) => {
       const plan = planCron(`${minutes.text} ${hours.text} * * *`, zone, 'cron');
       const format = wallFormat(zone);
@@ -110,7 +110,6 @@ t.test('around changes of the UTC offset, fires are the same as in a minute-by-m
     }),
     { numRuns: 15 },
   );
-  t.end();
 });
 
 /** Returns the minutes of wall time that were skipped between two consecutive minutes. */
@@ -206,7 +205,7 @@ t.test('fires follow leap years, month lengths and other calendar rules', (t) =>
   t.end();
 });
 
-t.test('random text is accepted or refused with INVALID, in every dialect', (t) => {
+t.test('random text is accepted or refused with INVALID, in every dialect', async () => {
   const text = fc.oneof(
     fc.string({ maxLength: 40 }),
     fc.string({ unit: 'binary', maxLength: 20 }),
@@ -223,15 +222,14 @@ t.test('random text is accepted or refused with INVALID, in every dialect', (t) 
       return isTaskdError(error, ErrorCode.INVALID);
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.constantFrom<CronDialect>('cron', 'quartz', 'format-1'), (expression, dialect) =>
       isPlanOrInvalid(expression, 'UTC', dialect),
     ),
     { numRuns: 4_000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(text, (zone) => isPlanOrInvalid('0 0 * * *', zone, 'cron')),
     { numRuns: 500 },
   );
-  t.end();
 });

@@ -44,7 +44,7 @@ function crontabField(min: number, max: number, names: readonly string[] = []) {
   }));
 }
 
-t.test("the dialect `cron` fires at the same times as a model of Debian's cron", (t) => {
+t.test("the dialect `cron` fires at the same times as a model of Debian's cron", async (t) => {
   const months = 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ');
   const weekdays = 'Sun Mon Tue Wed Thu Fri Sat Sun'.split(' ');
   const fields = fc.tuple(
@@ -57,7 +57,7 @@ t.test("the dialect `cron` fires at the same times as a model of Debian's cron",
   );
   const start = fc.integer({ min: Date.parse('2000-01-01') / minuteMs, max: Date.parse('2060-01-01') / minuteMs });
   let compared = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fields, start, ([minute, hour, day, month, weekday], from) => {
       const expression = [minute, hour, day, month, weekday].map(({ text }) => text).join(' ');
       let plan: ReturnType<typeof planCron>;
@@ -88,7 +88,6 @@ t.test("the dialect `cron` fires at the same times as a model of Debian's cron",
     { numRuns: 400 },
   );
   t.ok(compared > cases(3_000), `${compared} fires were compared`);
-  t.end();
 });
 
 t.test('the dialect `cron` accepts more than crontab(5) describes', (t) => {

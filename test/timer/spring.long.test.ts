@@ -11,7 +11,7 @@ import { needs } from '../support/needs.js';
 import fc from '../support/seeded-check.js';
 import t from '../support/tap.js';
 
-needs('a JDK 17 or later', 'default-jdk-headless', ['javac', '--version'], /^javac (1[7-9]|[2-9]\d)/);
+needs('a JDK 25 or later', 'openjdk-25-jdk-headless', ['javac', '--version'], /^javac (2[5-9]|[3-9]\d)/);
 const folder = join(root, 'test', 'timer', 'spring');
 const jars = await mavenJars(folder);
 
@@ -98,10 +98,10 @@ const expressions = fc
 t.test('random expressions have the next 20 fires of Spring, or both refuse them', async (t) => {
   const zones = fc.constantFrom('UTC', 'Asia/Shanghai', 'Asia/Kathmandu', '-03:30');
   const starts = fc.integer({ min: Date.UTC(2026, 0), max: Date.UTC(2040, 0) });
-  const questions = fc.sample(fc.tuple(expressions, zones, starts, fc.constant(20)), {
+  const questions = await fc.sample<Question>(fc.tuple(expressions, zones, starts, fc.constant(20)), {
     seed: 1,
     numRuns: 2_500,
-    unbiased: true,
+    plugins: [fc.unbiased()],
   });
   const answers = theirs(questions);
   const different = questions.flatMap((question, i) =>

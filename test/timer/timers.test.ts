@@ -41,8 +41,8 @@ class HandClock implements Clock {
   }
 }
 
-t.test('every timeout fires once and on time, and all share one timer of the clock', (t) => {
-  fc.assert(
+t.test('every timeout fires once and on time, and all share one timer of the clock', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.record({ atMs: fc.nat(2_000), delayMs: fc.nat(100_000), isCancelled: fc.boolean() }), {
         maxLength: 40,
@@ -78,7 +78,6 @@ t.test('every timeout fires once and on time, and all share one timer of the clo
     ),
     { numRuns: 300 },
   );
-  t.end();
 });
 
 t.test('callbacks can set and cancel other timeouts', (t) => {

@@ -77,8 +77,8 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.constant({ kind: 'next' as const }) },
 );
 
-t.test('the wheel fires the same timers as a sorted list, for random steps', (t) => {
-  fc.assert(
+t.test('the wheel fires the same timers as a sorted list, for random steps', async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom<number>(0, 1, 255, 1_700_000_000_123, -5_000),
       fc.array(step, { maxLength: 60 }),
@@ -122,7 +122,6 @@ t.test('the wheel fires the same timers as a sorted list, for random steps', (t)
     ),
     { numRuns: 1_000 },
   );
-  t.end();
 });
 
 t.test('a timer added by a callback fires in the same advance if it is due later, else in the next one', (t) => {

@@ -5,8 +5,8 @@ import t from '../support/tap.js';
 
 const names = ['UTC', 'Europe/Berlin', 'Australia/Lord_Howe', 'Pacific/Apia', 'America/St_Johns', 'Africa/Casablanca'];
 
-t.test('the segments of a zone have no gaps, and their offsets are those of Intl', (t) => {
-  fc.assert(
+t.test('the segments of a zone have no gaps, and their offsets are those of Intl', async () => {
+  await fc.assert(
     fc.property(fc.constantFrom(...names), fc.integer({ min: 0, max: 4_000_000_000 }), (name, from) => {
       const zone = ZoneOffsets.of(name);
       const format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
@@ -31,7 +31,6 @@ t.test('the segments of a zone have no gaps, and their offsets are those of Intl
     }),
     { numRuns: 40 },
   );
-  t.end();
 });
 
 t.test('unknown names are refused', (t) => {

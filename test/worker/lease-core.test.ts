@@ -193,8 +193,8 @@ const step: Arbitrary<Step> = fc.oneof(
   fc.record({ kind: fc.constant('claimed' as const), keep: fc.boolean() }),
 );
 
-t.test('random steps: no lease starts twice, the counts agree, and no report is lost', (t) => {
-  fc.assert(
+t.test('random steps: no lease starts twice, the counts agree, and no report is lost', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const slots = 3;
       const core = new LeaseCore<HeldLease>(new Slots(slots), 0);
@@ -261,7 +261,6 @@ t.test('random steps: no lease starts twice, the counts agree, and no report is 
     }),
     { numRuns: 500 },
   );
-  t.end();
 });
 
 t.test('after the data folder changes, queued leases are dropped, and started ones are kept apart', async (t) => {

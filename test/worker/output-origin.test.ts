@@ -57,7 +57,7 @@ t.test("a timer of code outside steps doesn't emit for the step that executes", 
     };
     beat();
     await step('save', async () => {
-      for (isInStep = true; !hasEmitted; ) await nextTurn();
+      for (isInStep = true; !hasEmitted;) await nextTurn();
     });
   };
   t.same(await outputOf(flow), [':beat']);

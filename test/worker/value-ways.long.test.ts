@@ -50,7 +50,8 @@ t.test('random values take every way', (t) =>
     const client = stage.newClient({});
     await client.jobs.put(app, 'first', { processor: echo });
     await client.jobs.put(app, 'second', { processor: look, after: ['first'] });
-    for (const value of [Buffer.from('{}'), Buffer.of(), new Order([1]), ...fc.sample(carriedValue, cases(100))]) {
+    const drawn = await fc.sample(carriedValue, { numRuns: cases(100) });
+    for (const value of [Buffer.from('{}'), Buffer.of(), new Order([1]), ...drawn]) {
       [hasRestarted, round] = [false, round + 1];
       seen.clear();
       const { id } = await client.submit(flow, value);

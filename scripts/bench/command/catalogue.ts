@@ -238,7 +238,7 @@ export const contributorBenchmarks: Catalogue = {
       runs: { value: count, default: 100_000, help: 'number of runs' },
       peer: {
         value: listOf(oneOf('graphile', 'pg-boss')),
-        help: 'also measures these; needs PostgreSQL, and Node.js 22.18 or micromamba',
+        help: 'also measures these; needs PostgreSQL',
       },
     },
   },

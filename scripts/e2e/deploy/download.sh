@@ -7,7 +7,7 @@ mkdir -p "$cache"
 [ -e "$cache/tools/bin/traefik" ] ||
   micromamba create -qy -p "$cache/tools" -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34 \
     kubernetes-helm etcd coredns traefik
-[ -e "$cache/node/bin/node" ] || micromamba create -qy -p "$cache/node" -c conda-forge nodejs=24
+[ -e "$cache/node/bin/node" ] || micromamba create -qy -p "$cache/node" -c conda-forge nodejs=26
 
 # A Debian with Node.js. systemd boots in it, and it stands in for the base image, so that no registry is needed.
 if [ ! -e "$debian" ]; then

@@ -1,4 +1,4 @@
-import { metadataV12 } from '@platformatic/kafka';
+import { metadataV12 } from '@platformatic/kafka/apis';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { Address } from '../../../src/runtime/net.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';

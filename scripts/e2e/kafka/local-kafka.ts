@@ -37,7 +37,7 @@ export interface LocalKafkaOptions {
 export function kafkaProblem(): string | undefined {
   const version = /version "(\d+)/.exec(spawnSync('java', ['-version'], { encoding: 'utf8' }).stderr ?? '')?.[1];
   const remedy = 'apt-get install openjdk-17-jre-headless maven';
-  if (!(Number(version) >= 17)) return `there is no Java 17 or later: ${remedy}`;
+  if (!(Number(version) >= 25)) return `there is no Java 25 or later: ${remedy}`;
   return existsSync(jars) || spawnSync('mvn', ['-v']).status === 0 ? undefined : `there is no Maven: ${remedy}`;
 }
 

@@ -5,7 +5,7 @@
  * The questions are sent before the leader wakes, on open connections. So it reads them before it learns of its successor.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { listOffsetsV7 } from '@platformatic/kafka';
+import { listOffsetsV7 } from '@platformatic/kafka/apis';
 import type { KafkaPartition } from '../../../src/server/kafka/brokers.js';
 import { refusal } from '../../../src/server/kafka/connection.js';
 import { KafkaClient } from '../../../src/server/kafka/kafka-client.js';

@@ -1,4 +1,4 @@
-/** Runs a real Keycloak on loopback. Needs a JDK 17 and Maven, which downloads it once (160 MB). */
+/** Runs a real Keycloak on loopback. Needs a JDK 25 and Maven, which downloads it once (160 MB). */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';

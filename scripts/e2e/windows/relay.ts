@@ -11,7 +11,7 @@ Object.defineProperty(process, 'stderr', { value: undefined });
 const child = spawn(process.argv[2]!, { shell: true, stdio: ['ignore', 'pipe', 'pipe'] });
 for (const stream of [child.stdout, child.stderr]) {
   stream.on('data', (bytes: Buffer) => {
-    for (let at = 0; at < bytes.length; ) at += writeSync(1, bytes, at);
+    for (let at = 0; at < bytes.length;) at += writeSync(1, bytes, at);
   });
 }
 // Linux would keep only the lowest byte of an exit code.

@@ -44,7 +44,7 @@ async function load(cluster: XxlCluster, phase: string, executors: readonly Vict
     }
   };
   const submitting = async (): Promise<void> => {
-    for (const startMs = performance.now(); runs.length < phaseRuns; ) {
+    for (const startMs = performance.now(); runs.length < phaseRuns;) {
       await sleep(Math.max(0, startMs + runs.length * submitEveryMs - performance.now()));
       const { app } = cluster.executors[runs.length % cluster.executors.length]!.options;
       const parameter = `${phase}-${runs.length} ${random.below(2_000)}`;

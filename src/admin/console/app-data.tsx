@@ -90,7 +90,7 @@ export function Wipe({ app }: { app: string }): VNode {
   const wipe = async (): Promise<void> => {
     setOutcome({ isBusy: true });
     try {
-      for (let next: WipeRequest | null = {}; next !== null && !isGone.current; ) {
+      for (let next: WipeRequest | null = {}; next !== null && !isGone.current;) {
         const step: WipeResult = await send('POST', pathOf(['apps', app, 'wipe']), next);
         if (step.left !== null) setOutcome({ left: step.left });
         next = step.next;

@@ -2,8 +2,7 @@
 import { jsonText, parseJson } from './json.js';
 
 export type Reading =
-  | { readonly form: 'json' | 'text'; readonly value: unknown }
-  | { readonly form: 'broken'; readonly problem: string };
+  { readonly form: 'json' | 'text'; readonly value: unknown } | { readonly form: 'broken'; readonly problem: string };
 
 /**
  * Matches text that begins with a bracket or a double quote, or has a quoted key. Includes the characters that Chinese

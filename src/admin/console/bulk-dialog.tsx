@@ -71,7 +71,7 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
     isStopped.current = false;
     let progress: Counts = { ...first, done: 0, skipped: 0 };
     try {
-      for (let step = first; step.next !== null && !isStopped.current; ) {
+      for (let step = first; step.next !== null && !isStopped.current;) {
         show({ progress, isBusy: true });
         step = await send<BulkRunsResult>('POST', request!.path, step.next).finally(onChanged);
         const undoIncomplete = [...(progress.undoIncomplete ?? []), ...(step.undoIncomplete ?? [])];

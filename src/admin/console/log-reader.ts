@@ -73,7 +73,7 @@ export class LogReader {
   /** Reads the matching lines from position `from` up to, but not including, `to`. Positions count only matches. */
   async between(from: number, to: number, signal: AbortSignal): Promise<Line[]> {
     const found: Line[] = [];
-    for (let place = this.#places.findLast(({ matches }) => matches <= from)!; ; ) {
+    for (let place = this.#places.findLast(({ matches }) => matches <= from)!; ;) {
       const { matches, next, isAtEnd } = await this.page(place, signal);
       for (const line of matches.slice(Math.max(0, from - place.matches), to - place.matches)) found.push(line);
       if (isAtEnd || next.matches >= to) return found;

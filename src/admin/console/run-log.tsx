@@ -42,7 +42,7 @@ function useTail(reader: LogReader): Tail {
     const { signal } = controller;
     const follow = async (): Promise<void> => {
       let known: Tail = empty;
-      for (let place = beginning; !signal.aborted; ) {
+      for (let place = beginning; !signal.aborted;) {
         try {
           const page = await reader.page(place, signal, known.hasCaughtUp);
           if (signal.aborted) return;

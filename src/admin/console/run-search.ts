@@ -33,7 +33,7 @@ export async function searchRuns(filter: RunFilter, options: SearchOptions): Pro
   const query = { ...apiQuery(filter, Date.now()), withValues: 'false' };
   let runs: Run[] = [];
   const unprepared = new Set<string>();
-  for (let after = options.from; ; ) {
+  for (let after = options.from; ;) {
     const limit = String(Math.min(pageMax, wanted(runs)));
     const page = await get<FoundRunPage>(pathOf(['runs'], { ...query, after, limit }), signal);
     runs = [...runs, ...page.runs];

@@ -4,9 +4,7 @@ import { type TokenView, tokenView } from './token-manager.js';
 
 /** A token, the secret of a link, or a person whom the caller has identified. */
 export type SessionSource =
-  | { readonly sourceToken: string }
-  | { readonly link: string }
-  | { readonly name: string; readonly rights: string[] };
+  { readonly sourceToken: string } | { readonly link: string } | { readonly name: string; readonly rights: string[] };
 
 export interface NewSecret {
   readonly view: TokenView;

@@ -248,7 +248,7 @@ export class Artifacts {
     const { signal } = options;
     const limit = countLimit(options.limit ?? artifactPageMax, 'limit');
     const artifacts: Artifact[] = [];
-    for (let before: number | null = null; ; ) {
+    for (let before: number | null = null; ;) {
       const countMax = Math.max(1, Math.min(artifactPageMax, limit - artifacts.length));
       const page: taskd.ListArtifactsResponse = await abortable(signal, () =>
         this.#transfers.ask(listArtifacts, { app, countMax, before }),

@@ -279,7 +279,7 @@ export class Transfers {
     const { digest, size } = artifact;
     const hasher = from === 0 && to === size ? newHasher() : undefined;
     const ahead: Promise<Uint8Array>[] = [];
-    for (let offset = from; offset < to || ahead.length > 0; ) {
+    for (let offset = from; offset < to || ahead.length > 0;) {
       for (; offset < to && ahead.length < inFlightMax; offset += partBytes) {
         const reading = this.#get(app, [{ digest, offset, length: Math.min(partBytes, to - offset) }]);
         // Avoid an unhandled rejection: the caller may stop iterating before this part is awaited.

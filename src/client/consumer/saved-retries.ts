@@ -40,7 +40,7 @@ const jsonBytesMax = 1024 * 1024;
 export function writeSavedRetries({ newestMs, failures, done }: SavedRetries): string {
   let failureCount = Math.min(failures.length, entriesMax);
   let rangeCount = Math.min(done.length / 2, entriesMax);
-  for (let errorCount = errorsMax; ; ) {
+  for (let errorCount = errorsMax; ;) {
     const text = encode(
       { newestMs, failures: failures.slice(0, failureCount), done: done.slice(0, 2 * rangeCount) },
       errorCount,

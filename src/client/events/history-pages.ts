@@ -47,7 +47,7 @@ export class HistoryPages {
     { before, end }: HistorySpan,
     { withPayloads }: { readonly withPayloads: boolean },
   ): AsyncIterable<{ before: number | null; runs: taskd.EndedRun[] }> {
-    for (let left = end.count - from.count; left > 0 && !this.#isOver(); ) {
+    for (let left = end.count - from.count; left > 0 && !this.#isOver();) {
       const answer = await this.#brokers.ask(searchHistory, { app: this.#app, before, withPayloads });
       const runs: taskd.EndedRun[] = [];
       let isPast = false;

@@ -42,7 +42,7 @@ export function isTemporary(error: unknown): boolean {
 /** Yields `texts`. After the first one, it also yields a comment whenever the source is silent for `aliveMs`. */
 export async function* keptAlive(texts: AsyncGenerator<string, void>): AsyncGenerator<string, void> {
   try {
-    for (let step = await texts.next(); !step.done; ) {
+    for (let step = await texts.next(); !step.done;) {
       yield step.value;
       const next = texts.next();
       let isSettled = false;

@@ -1,5 +1,4 @@
 import { isTaskdError, shardUnavailable } from '../../base/errors.js';
-import { groupedBy } from '../../base/lists.js';
 import type { Deadline } from '../../link/deadline.js';
 import { type App, appFields, type Schedulers } from '../../link/schedulers.js';
 import {
@@ -168,7 +167,7 @@ export async function allProcessors(
 
 function listOf(answers: readonly Answer[], missingShards: readonly number[]): ProcessorList {
   const views = answers.flatMap(({ processors, shard }) => processors.map((view) => Object.assign(view, { shard })));
-  const parts = groupedBy(views as View[], ({ app, name }) => `${app}\0${name}`);
+  const parts = Map.groupBy(views as View[], ({ app, name }) => `${app}\0${name}`);
   const processors = [...parts.keys()].sort().map((key) => merged(parts.get(key)!));
   return { processors, omitted: sumOf(answers.map(({ omitted }) => omitted)), missingShards };
 }

@@ -21,10 +21,7 @@ const pollMsMax = 250;
 
 /** An object stands for the pause of that worker, or the limits of that job or budget, which are only in the home shard. */
 type Control =
-  | 'pause'
-  | 'resume'
-  | 'limits'
-  | { readonly workerId?: string; readonly job?: string; readonly budget?: string };
+  'pause' | 'resume' | 'limits' | { readonly workerId?: string; readonly job?: string; readonly budget?: string };
 
 /** @internal */
 export class Controls {

@@ -1,7 +1,6 @@
 /** Asks the shards for their groups of dead letters, and merges the answers. */
 
 import { invalid, mayRepeat } from '../../base/errors.js';
-import { groupedBy } from '../../base/lists.js';
 import { lacksRoute } from '../../base/no-route.js';
 import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
@@ -116,7 +115,7 @@ export function mergeFailures(answers: ReadonlyMap<number, taskd.ListFailuresRes
   );
   const hasRetries = answers.size > 0 && [...answers.values()].every(({ retrying }) => retrying != null);
   all.sort((a, b) => b.group.lastMs - a.group.lastMs);
-  const byGroup = groupedBy(all, ({ group }) => `${group.id} ${group.app}`);
+  const byGroup = Map.groupBy(all, ({ group }) => `${group.id} ${group.app}`);
   const groups = [...byGroup.values()].slice(0, groupsMax).map((pieces): FailureGroup => {
     const { shard, group } = pieces[0]!;
     const { app, job, processor, error, lastMs } = group;

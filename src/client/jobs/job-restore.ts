@@ -44,7 +44,7 @@ async function findVersion(
   version: number,
   deadline: Deadline,
 ): Promise<taskd.AuditValue> {
-  for (let before: taskd.IAuditPosition | null = null; ; ) {
+  for (let before: taskd.IAuditPosition | null = null; ;) {
     const { entries, more, gaps } = await askAudit(schedulers, { app, kind: 'job', name, before }, deadline);
     for (const { source, entry } of entries as taskd.ListedAuditEntry[]) {
       const found = [entry!.after, entry!.before].find((value) => value?.version === version);

@@ -25,8 +25,7 @@ export class KeyTurns {
   /** The progress of earlier turns renews `deadline`, so that a call can wait behind a long upload. */
   take(key: string, deadline: Deadline): Turn {
     const begun = this.#last.get(key)?.then((progressMs) => deadline.renew(progressMs));
-    let end!: () => void;
-    const ended = new Promise<void>((resolve) => (end = resolve));
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     const last: Promise<number> = Promise.all([begun, ended]).then(() => {
       if (this.#last.get(key) === last) this.#last.delete(key);
       return deadline.sinceMs;

@@ -41,7 +41,7 @@ export class OutputReader {
   async page(waitMs: number, signal: AbortSignal | undefined): Promise<OutputPage> {
     const position = this.#position;
     // A short wait could end before the values that exist are read, so it begins only after a look at them.
-    for (let wait = waitMs >= answerMs; ; ) {
+    for (let wait = waitMs >= answerMs; ;) {
       const answer = await (wait ? position.poll({}, waitMs, signal) : position.ask({}, signal));
       if (answer === undefined) return { values: [], isComplete: false, next: this.cursor };
       const values: EncodedOutput[] = position.enter(answer) ? [{ type: 'expired' }] : [];

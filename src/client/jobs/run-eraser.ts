@@ -355,7 +355,7 @@ export class RunEraser {
    */
   async #originals({ replayOf }: Target, seen: ReadonlySet<string>): Promise<string[]> {
     const ids: string[] = [];
-    for (let id = replayOf; id !== undefined && !seen.has(id); ) {
+    for (let id = replayOf; id !== undefined && !seen.has(id);) {
       ids.push(id);
       id = (await unlessNotFound(new RunLookup(this.#sources, id).find(this.deadline)))?.replayOf;
     }

@@ -42,7 +42,7 @@ export async function runList(
   };
   const listIn = async (shard: number): Promise<Run[]> => {
     const runs: Run[] = [];
-    for (let bound = await boundIn(shard); runs.length < limit; ) {
+    for (let bound = await boundIn(shard); runs.length < limit;) {
       if (signal?.aborted) throw signal.reason;
       const countMax = Math.min(limit - runs.length, runsPageMax);
       const request = { ...appFields(app), shard, states, job, countMax, ...bound };

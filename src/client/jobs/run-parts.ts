@@ -22,7 +22,7 @@ export async function* runParts(
   const lookup = new RunLookup(sources, id);
   const { shard } = lookup;
   const format = await formatOfId(sources, id);
-  for (let from = first; ; ) {
+  for (let from = first; ;) {
     stop.throwIfAborted();
     let page: taskd.ListPartsResponse;
     try {
@@ -66,7 +66,7 @@ async function* pastParts(
 /** Returns the id of each part's latest run, by index. A replayed parent has taken over the parts that had succeeded. */
 async function latestParts(sources: RunSources, parent: Run, signal: AbortSignal): Promise<Map<number, string>> {
   const ids = new Map<number, string>();
-  for (let id: string | undefined = parent.id; id !== undefined; ) {
+  for (let id: string | undefined = parent.id; id !== undefined;) {
     const filter = { app: parent.app, parents: [parseRunId(id)] };
     for await (const { runs } of searchPages(sources, { filter, signal })) {
       for (const { id, part } of runs.map(foundRunOf)) if (part && !ids.has(part.index)) ids.set(part.index, id);

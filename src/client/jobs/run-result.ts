@@ -87,7 +87,7 @@ async function anyResult<V>(
     new Deadline(clock, Math.max(fetchMsMin, Math.min(endMs - clock.monotonicMs(), roundMs + callDeadlineMs)));
   const pause = (ms: number): Promise<void> =>
     elapse(clock, Math.max(0, Math.min(ms, endMs - clock.monotonicMs())), signal);
-  for (let cause: TaskdError | undefined; ; ) {
+  for (let cause: TaskdError | undefined; ;) {
     const leftMs = endMs - clock.monotonicMs();
     if (leftMs <= 0) {
       processor.timedOut(id);

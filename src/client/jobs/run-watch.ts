@@ -92,7 +92,7 @@ export class RunWatch {
     if (linesOffset !== undefined) this.#log = new LogReader(this.#sources, this.#id, linesOffset);
     /** The start of the latest attempt that was shown as under way. */
     let begunMs = 0;
-    for (let shown: Run | undefined; !finalStates.has(run.state); ) {
+    for (let shown: Run | undefined; !finalStates.has(run.state);) {
       stop.throwIfAborted();
       const round = new AbortController();
       const endRound = (): void => round.abort();
@@ -246,7 +246,7 @@ export class RunWatch {
 
   /** Yields the remaining lines of an ended run. */
   async *#lastLines({ attempt, endedMs }: Run, stop: AbortSignal): Events {
-    for (let failures = 0; ; ) {
+    for (let failures = 0; ;) {
       let page: RunLogPage | undefined;
       try {
         page = await this.#log.page(0, stop, true);
@@ -296,7 +296,7 @@ async function* merged<T>(...sources: AsyncIterator<T>[]): AsyncGenerator<T, voi
     next.then(note, note);
   };
   sources.forEach(pull);
-  for (let open = sources.length; open > 0; ) {
+  for (let open = sources.length; open > 0;) {
     if (settled.length === 0) await new Promise<void>((resolve) => (wake = resolve));
     const [source, next] = settled.shift()!;
     const { done, value } = await next;

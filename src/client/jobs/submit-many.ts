@@ -73,7 +73,7 @@ export async function submitMany<R>(
       series = [];
     };
     const end = Math.min(runs.length, next + pageSize(paging, windowRunsMax));
-    for (let bytes = 0; next < end && bytes < windowBytesMax && !isStopped(); ) {
+    for (let bytes = 0; next < end && bytes < windowBytesMax && !isStopped();) {
       try {
         const record = recordOf(runs[next++]!);
         bytes += record.arguments?.length ?? 0;

@@ -63,7 +63,7 @@ export class Tasks {
     checkBoolean(withoutSchemas, 'withoutSchemas');
     checkInteger(limit, 'limit', 1, Number.MAX_SAFE_INTEGER);
     const found: TaskInfo[] = [];
-    for (let next: string | undefined = after; next !== undefined && found.length < limit; ) {
+    for (let next: string | undefined = after; next !== undefined && found.length < limit;) {
       const page: TaskPage = await this.page(appName, { after: next, limit: limit - found.length, withoutSchemas });
       found.push(...page.tasks);
       next = page.next;

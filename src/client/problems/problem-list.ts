@@ -1,5 +1,4 @@
 /** Makes one list of what the servers have said. Each cause gets one entry. */
-import { groupedBy } from '../../base/lists.js';
 import { alarmReason } from '../../model/alarm-reason.js';
 import { type Problem, type ProblemKind, problemKinds, worded } from '../../model/problem.js';
 import type { Alarm } from '../jobs/alarms.js';
@@ -21,7 +20,7 @@ export interface Findings {
 
 /** Most urgent first. The order doesn't depend on numbers or times, so entries stay in place. */
 export function problemsOf({ problems, processors, budgets, errors, alarms }: Findings): Problem[] {
-  const [processorsOf, budgetsOf] = [groupedBy(processors, ({ app }) => app), groupedBy(budgets, ({ app }) => app)];
+  const [processorsOf, budgetsOf] = [Map.groupBy(processors, ({ app }) => app), Map.groupBy(budgets, ({ app }) => app)];
   const errorOf = new Map(errors.map(({ app, processor, error }) => [keyOf(app, processor), error]));
   const isOrphan = ({ kind }: Problem): boolean => kind === 'noWorker';
   const orphans = new Set(problems.filter(isOrphan).map(({ app, job }) => keyOf(app, job)));
@@ -37,7 +36,7 @@ export function problemsOf({ problems, processors, budgets, errors, alarms }: Fi
   const found = [...problems.filter((problem) => !isOrphan(problem)), ...ofApps];
   const told = new Set(found.flatMap(alarmsToldBy));
   const untold = alarms.filter((alarm) => !namesOf(alarm).some((name) => told.has(name)));
-  const alike = groupedBy(untold, (alarm) => keyOf(alarm.kind, alarm.app, subjectOf(alarm), alarm.server));
+  const alike = Map.groupBy(untold, (alarm) => keyOf(alarm.kind, alarm.app, subjectOf(alarm), alarm.server));
   return [...found, ...Array.from(alike.values(), problemOfAlarms)]
     .map((problem) => ({
       problem,

@@ -153,7 +153,7 @@ export class Groups {
       // leader, the request below waits until it has a leader.
       if (address !== undefined && asked.has(formatAddress(address))) continue;
       if (address !== undefined) asked.add(formatAddress(address));
-      for (let after = ''; ; ) {
+      for (let after = ''; ;) {
         const request = { prefix, after, limit, ...(topic !== undefined && { topic }) };
         const { groups } = await this.#leaders.askLeader({ topicId, partition }, listGroups, request, deadline);
         deadline.renew();

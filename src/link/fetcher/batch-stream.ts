@@ -82,7 +82,7 @@ export class BatchStream {
    */
   feed(part: Uint8Array): void {
     this.#seen += part.length;
-    for (let at = 0; at < part.length && !this.#isOver; ) {
+    for (let at = 0; at < part.length && !this.#isOver;) {
       if (this.#gathered !== undefined) at = this.#fill(this.#gathered, part, at);
       else if (part.length - at < headerBytes) this.#gather(headerBytes, undefined);
       else {

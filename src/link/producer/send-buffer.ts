@@ -31,8 +31,7 @@ interface FlushGroup {
 
 /** Where and when one record was stored, or why it has failed. */
 export type RecordOutcome =
-  | { readonly offset: number; readonly appendTimestampMs: number; readonly run?: number | undefined }
-  | TaskdError;
+  { readonly offset: number; readonly appendTimestampMs: number; readonly run?: number | undefined } | TaskdError;
 
 /** Maximum number of waiting calls. */
 const waitingMax = 65_536;

@@ -1,6 +1,6 @@
 /**
- * JSON in which no integer is rounded. Other languages have 64-bit integers, such as the ids of database rows. Before
- * Node.js 21, `JSON` can neither read nor write their digits, so a marked string stands for them.
+ * JSON in which no integer is rounded. Other languages have 64-bit integers, such as the ids of database rows. A marked
+ * string stands for their digits, because `JSON` needs a slow reviver to read them.
  */
 import { randomBytes } from 'node:crypto';
 

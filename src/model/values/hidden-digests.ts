@@ -9,7 +9,7 @@ export function hiddenDigests(value: unknown, encoded: Uint8Array): string[] {
     for (const hex of digestsIn(bytes)) found.add(hex);
   };
   const seen = new Set<object>();
-  for (const open = [value]; open.length > 0; ) {
+  for (const open = [value]; open.length > 0;) {
     const each = open.pop();
     if (typeof each === 'string' && each.includes('sha256:')) search(Buffer.from(each));
     if (typeof each !== 'object' || each === null || seen.has(each)) continue;

@@ -60,7 +60,7 @@ function mostFrequent(indexes: readonly number[]): number {
 function fillPlaces(origins: number[], oldLength: number): void {
   const taken = new Set(origins);
   for (let start = 0, end = 0; start < origins.length; start = end + 1) {
-    for (end = start; origins[end] === none; ) end++;
+    for (end = start; origins[end] === none;) end++;
     const from = start === 0 ? 0 : origins[start - 1]! + 1;
     let to = from;
     while (to < oldLength && !taken.has(to) && to - from <= end - start) to++;

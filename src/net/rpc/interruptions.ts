@@ -33,7 +33,7 @@ export async function throughInterruptions<T>(
   signal?: AbortSignal,
 ): Promise<T> {
   const endMs = clock.monotonicMs() + limitMs;
-  for (let reading = read(); ; ) {
+  for (let reading = read(); ;) {
     try {
       return await reading;
     } catch (error) {

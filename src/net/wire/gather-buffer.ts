@@ -47,7 +47,7 @@ export class GatherBuffer {
    * gather. Throws BUSY if the `GatherBudget` can't grant the memory.
    */
   add(chunk: Buffer, from: number, to: number, lengthMax: number): void {
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       if (this.#last === undefined || this.#lastHas === this.#last.length) this.#grow(to - at, lengthMax);
       const count = Math.min(to - at, this.#last!.length - this.#lastHas);
       chunk.copy(this.#last!, this.#lastHas, at, at + count);

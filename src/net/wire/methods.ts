@@ -30,15 +30,7 @@ export type MethodShape = 'call' | 'stream' | 'oneway';
  * register its own service instances. `net/rpc/access.ts` lists the rights that grant each permission.
  */
 export type AuthRole =
-  | 'none'
-  | 'observer'
-  | 'submitter'
-  | 'producer'
-  | 'consumer'
-  | 'worker'
-  | 'member'
-  | 'node'
-  | 'admin';
+  'none' | 'observer' | 'submitter' | 'producer' | 'consumer' | 'worker' | 'member' | 'node' | 'admin';
 
 export interface Method<Q = unknown, A = unknown, QIn = Q, AIn = A> {
   readonly id: number;

@@ -9,8 +9,7 @@ import type { OutputLines } from './command-output.js';
 import { type CommandEnd, type CommandSpec, execute } from './execute.js';
 
 export type ToGuard =
-  | { readonly id: number; readonly spec: CommandSpec }
-  | { readonly id: number; readonly stop: true };
+  { readonly id: number; readonly spec: CommandSpec } | { readonly id: number; readonly stop: true };
 
 export type FromGuard = { readonly id: number } & (
   | { readonly group: number }

@@ -109,7 +109,7 @@ export async function endGroup(leader: number): Promise<string[]> {
   if (stubborn.length === 0) return [];
   let left = stubborn;
   // Scan again and repeat SIGKILL, to catch process groups that were created after the previous scan.
-  for (const endMs = performance.now() + killWaitMs; left.length > 0 && performance.now() < endMs; ) {
+  for (const endMs = performance.now() + killWaitMs; left.length > 0 && performance.now() < endMs;) {
     left = await awaitEmpty(leader, pollMsMax);
     signalAll(leader, left, 'SIGKILL');
   }

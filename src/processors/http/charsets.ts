@@ -1,6 +1,6 @@
 /**
- * Decodes the bodies of answers and callbacks by the WHATWG Encoding Standard. The `TextDecoder` of Node.js 20 differs
- * from it without an error, for example in windows-1252 and EUC-KR.
+ * Decodes the bodies of answers and callbacks by the WHATWG Encoding Standard. The `TextDecoder` of Node.js differs
+ * from it without an error, for example in Big5 and EUC-KR.
  */
 import { getBOMEncoding, TextDecoder } from '@exodus/bytes/encoding.js';
 

@@ -108,7 +108,7 @@ export class CommandCheck {
    */
   batches(payload: Uint8Array): boolean {
     let isAuthored = false;
-    for (let at = 0; at < payload.length; ) {
+    for (let at = 0; at < payload.length;) {
       const header = readBatch(payload, at);
       if (typeof header === 'string') throw malformed(`a batch can't be read: ${header}`);
       const writer = batchClass(header);

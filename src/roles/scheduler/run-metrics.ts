@@ -22,7 +22,7 @@ const endStates = [
 const processorsMax = 100;
 const bucketBounds = [...bucketsMs.map((ms) => String(ms / 1_000)), '+Inf'];
 const nameOfState = (state: taskd.RunState): string => RunState[state].toLowerCase();
-/** Copies `labels` and adds `state`. Avoids object spread, which is several times slower on Node.js 20. */
+/** Copies `labels` and adds `state`. Avoids object spread, which is slower. */
 const withState = (labels: Record<string, string>, state: string): Record<string, string> =>
   Object.assign({}, labels, { state });
 

@@ -123,7 +123,7 @@ export function openPlain(info: Pick<FileInfo, 'path' | 'inode'>): LogFile | und
     const { size } = state();
     const inBlock = (block: number): number => firstNonZero(readAt(fd, block * blockBytes, blockBytes));
     let low = 0;
-    for (let high = inBlock(0) >= 0 ? 0 : Math.ceil(size / blockBytes); low < high; ) {
+    for (let high = inBlock(0) >= 0 ? 0 : Math.ceil(size / blockBytes); low < high;) {
       const middle = Math.floor((low + high) / 2);
       if (inBlock(middle) < 0) low = middle + 1;
       else high = middle;
@@ -218,7 +218,7 @@ export function openGzip(info: Pick<FileInfo, 'path' | 'inode'>, summary: GzipSu
       [chunks, window, windowStart] = [gunzipped(fd), nothing, 0];
     }
     let parts = [window];
-    for (let have = windowStart + window.length; have < end; ) {
+    for (let have = windowStart + window.length; have < end;) {
       if (have <= position) [parts, windowStart] = [[], have];
       const { value } = await chunks.next();
       if (value === undefined) break;

@@ -260,8 +260,7 @@ export class NodeFiles implements Files {
   }
 
   async makeFolder(path: string): Promise<void> {
-    // Avoid mkdir's `recursive` option. In Node 20, it loops forever if mkdir returns ENOENT even though the parent
-    // exists, as it does in /proc.
+    // mkdir's option `recursive` would give all folders one mode.
     try {
       await makeOneFolder(path);
     } catch (error) {

@@ -53,7 +53,7 @@ export function watchOutput(onText: OnOutput, onEnd: () => void): void {
 
 /** Blocks while a pipe is full, as `process.stdout` does. Drops the bytes if the output is closed. */
 function writeAll(fd: number, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     try {
       at += writeOutput(fd, bytes.subarray(at));
     } catch (error) {

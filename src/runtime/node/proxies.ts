@@ -1,6 +1,6 @@
 /**
  * Chooses the proxy for a URL from the environment, by the rules that Node.js documents for `NODE_USE_ENV_PROXY`.
- * Node.js 20 lacks that feature, and later versions apply it only to their global agents.
+ * Node.js itself applies that variable only to its global agents.
  */
 import { isIPv4 } from 'node:net';
 import { invalid } from '../../base/errors.js';

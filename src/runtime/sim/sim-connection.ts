@@ -309,7 +309,7 @@ export class SimConnection implements Connection, ResourceHolder {
     const most = Math.min(this.#receivedBytes, readBytesMax);
     const bytes = this.#random.below(4) === 0 ? 1 + this.#random.below(most) : most;
     const chunk = new Uint8Array(bytes);
-    for (let at = 0; at < bytes; ) {
+    for (let at = 0; at < bytes;) {
       const first = this.#received[0]!;
       const part = first.subarray(0, bytes - at);
       chunk.set(part, at);

@@ -54,7 +54,7 @@ export class SimFile {
 
   read(into: Uint8Array, position: number): number {
     const length = Math.max(0, Math.min(into.length, this.size - position));
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const offset = (position + at) % pageBytes;
       const count = Math.min(pageBytes - offset, length - at);
       const page = this.#pages.get(Math.floor((position + at) / pageBytes)) ?? zeroPage;
@@ -65,7 +65,7 @@ export class SimFile {
   }
 
   write(bytes: Uint8Array, position: number): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const offset = (position + at) % pageBytes;
       const count = Math.min(pageBytes - offset, bytes.length - at);
       this.#writable(Math.floor((position + at) / pageBytes)).set(bytes.subarray(at, at + count), offset);

@@ -14,12 +14,9 @@ export interface OpenBucket extends Bucket {
 
 /** Sends no request yet. */
 export async function openBucket(clock: Clock, url: BucketUrl, environment: Environment): Promise<OpenBucket> {
-  // On Node.js 20, the library would print a warning in plain text between the lines of the log.
-  // biome-ignore lint/style/noRestrictedGlobals: the library reads this itself; only taskd's own programs get here.
-  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
   const { S3Bucket } = await import('./s3-bucket.js').catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ERR_MODULE_NOT_FOUND' || !error.message.includes(library)) throw error;
-    const remedy = `run "npm install ${library}@3.1194.0" where taskd is installed, with -g if taskd is global`;
+    const remedy = `run "npm install ${library}@3.1203.0" where taskd is installed, with -g if taskd is global`;
     throw new TaskdError(ErrorCode.NOT_FOUND, `taskd needs the package ${library} for --artifact-bucket: ${remedy}`);
   });
   return new S3Bucket(clock, url, environment);

@@ -87,7 +87,7 @@ export class S3Bucket implements Bucket {
 
   /** The library repeats other requests, but never one with a stream. */
   async put(key: string, content: Uint8Array | Streamed): Promise<void> {
-    for (let tries = 0; ; ) {
+    for (let tries = 0; ;) {
       let failure = undefined as LibraryError | undefined;
       try {
         return await this.#request('write to', (progress) =>

@@ -154,7 +154,7 @@ export interface Decoded {
 export function decodeBatches(bytes: Uint8Array, map: OffsetMap): Decoded {
   const batches: CommittedBatch[] = [];
   let end = 0;
-  for (let at = 0; at + At.RECORDS <= bytes.length; ) {
+  for (let at = 0; at + At.RECORDS <= bytes.length;) {
     const length = At.LEADER_EPOCH + readU32(bytes, at + At.LENGTH);
     if (at + length > bytes.length) break;
     const batch = new Uint8Array(bytes.subarray(at, at + length));
@@ -185,7 +185,7 @@ function expanded(batch: Uint8Array): Uint8Array {
     const records = compressionsAlgorithmsByBitmask[codec]!.decompressSync(Buffer.from(batch.subarray(At.RECORDS)));
     return new Uint8Array(Buffer.concat([batch.subarray(0, At.RECORDS), records]));
   } catch (cause) {
-    const message = `Kafka has compressed a batch with codec ${codec}, which can't be read: zstd needs Node.js 22.15 or later`;
+    const message = `Kafka has compressed a batch with codec ${codec}, which can't be read: set the topic's compression.type to producer`;
     throw new TaskdError(ErrorCode.DATA_LOSS, message, { cause });
   }
 }

@@ -1,8 +1,8 @@
 /** The brokers of a Kafka cluster, the connections to them, and the leaders of the partitions that taskd uses. */
 
-import { apiVersionsV3, type Connection, metadataV12 } from '@platformatic/kafka';
+import type { Connection } from '@platformatic/kafka';
+import { apiVersionsV3, metadataV12 } from '@platformatic/kafka/apis';
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
-import { groupedBy } from '../../base/lists.js';
 import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -272,7 +272,7 @@ export class KafkaBrokers {
  * per topic: the partition of the topic's first item, and all of the topic's items.
  */
 export function byTopic<T>(items: Iterable<T>, partitionOf: (item: T) => KafkaPartition): [KafkaPartition, T[]][] {
-  const topics = groupedBy(items, (item) => partitionOf(item).topic);
+  const topics = Map.groupBy(items, (item) => partitionOf(item).topic);
   return [...topics.values()].map((ofTopic) => [partitionOf(ofTopic[0]!), ofTopic]);
 }
 

@@ -1,6 +1,7 @@
 /** Reads records from partition leaders. All readers that wait for new records share one long poll per broker. */
 
-import { createAPI, fetchV13, type Reader } from '@platformatic/kafka';
+import { createAPI, type Reader } from '@platformatic/kafka';
+import { fetchV13 } from '@platformatic/kafka/apis';
 import type { TaskdError } from '../../base/errors.js';
 import { type Decoded, decodeBatches } from './batches.js';
 import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';

@@ -71,8 +71,7 @@ export interface Member extends Omit<IndexReport, 'awaited'> {
 
 /** `index` copies the index of `source`. Without a source, it builds one from the topic. */
 export type IndexStep =
-  | { readonly kind: 'stay' | 'resign' | 'delete' }
-  | { readonly kind: 'index'; readonly source: Member | undefined };
+  { readonly kind: 'stay' | 'resign' | 'delete' } | { readonly kind: 'index'; readonly source: Member | undefined };
 
 type Index = Pick<Member, 'gaps'>;
 

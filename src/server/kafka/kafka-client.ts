@@ -1,4 +1,4 @@
-import { deleteRecordsV2 } from '@platformatic/kafka';
+import { deleteRecordsV2 } from '@platformatic/kafka/apis';
 import { isTaskdError } from '../../base/errors.js';
 import { poolBytes } from '../../base/pool-sizes.js';
 import type { Timer } from '../../runtime/clock.js';

@@ -6,7 +6,7 @@
  * may open a topic at the same time.
  */
 
-import { createTopicsV7, describeConfigsV4, type metadataV12 } from '@platformatic/kafka';
+import { createTopicsV7, describeConfigsV4, type metadataV12 } from '@platformatic/kafka/apis';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import type { HealthProblem } from '../../model/health-problem.js';

@@ -147,7 +147,7 @@ async function checkOthers(
     const text = `${other.instanceId} is registered with these name servers, but does not use ${name}`;
     throw new TaskdError(ErrorCode.CONFLICT, `${text}: stop it, or give all servers of a cluster the same --log`);
   }
-  for (const endMs = clock.monotonicMs() + registrationMs; registry.isConnected; ) {
+  for (const endMs = clock.monotonicMs() + registrationMs; registry.isConnected;) {
     const members = await client.brokers.persist(Number.POSITIVE_INFINITY, () => runningSchedulers(beats, clock));
     const known = await registry.known(schedulerService).catch(() => undefined);
     const stranger = known && members.find((member) => !known.some(({ instanceId }) => instanceId === member));

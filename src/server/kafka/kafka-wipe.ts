@@ -97,7 +97,7 @@ export class KafkaWipe {
     const releases: taskd.IReleaseArtifactsRequest[] = [];
     const left: string[] = [];
     const release = async (app: string, endedMs: ReadonlyMap<string, number>): Promise<void> => {
-      for (const all = [...endedMs]; all.length > 0; ) {
+      for (const all = [...endedMs]; all.length > 0;) {
         const some = all.splice(0, findMissingMax);
         const digests = Buffer.from(some.map(([hex]) => hex).join(''), 'hex');
         releases.push({ app, digests, endedMs: some.map(([, ms]) => ms) });

@@ -11,11 +11,11 @@ import {
   type Connection,
   ResponseError,
   type SASLOptions,
-  type saslAuthenticateV2,
   saslOAuthBearer,
   saslPlain,
   saslScramSha,
 } from '@platformatic/kafka';
+import type { saslAuthenticateV2 } from '@platformatic/kafka/apis';
 import type { LoginTokens } from './login-tokens.js';
 import { codeIn } from './token-sources.js';
 

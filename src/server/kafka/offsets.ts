@@ -12,7 +12,7 @@
  * idle logs don't grow.
  */
 
-import { listOffsetsV7 } from '@platformatic/kafka';
+import { listOffsetsV7 } from '@platformatic/kafka/apis';
 import type { TaskdError } from '../../base/errors.js';
 import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';
 import { refusal, unavailable } from './connection.js';

@@ -29,8 +29,10 @@ export async function kafkaCluster(
 ): Promise<KafkaCluster> {
   const settings = kafkaSettings(runtime, url, environment);
   const { KafkaCluster } = await import('./kafka-cluster.js').catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ERR_MODULE_NOT_FOUND' || !error.message.includes(library)) throw error;
-    const remedy = `run "npm install ${library}@1.35.0" where taskd is installed, with -g if taskd is global`;
+    // An old version of the library lacks one of its entry points.
+    const isMissing = error.code === 'ERR_MODULE_NOT_FOUND' && error.message.includes(library);
+    if (!isMissing && error.code !== 'ERR_PACKAGE_PATH_NOT_EXPORTED') throw error;
+    const remedy = `run "npm install ${library}@2.20.0" where taskd is installed, with -g if taskd is global`;
     throw new TaskdError(ErrorCode.NOT_FOUND, `taskd needs the package ${library} for Kafka: ${remedy}`);
   });
   // The Kafka library takes no socket options, so change the default. Only taskd's own programs run this code.

@@ -1,6 +1,7 @@
 /** Sends batches to their partition leaders, with `acks=all`. Never retries: that is up to the callers. */
 
-import { createAPI, initProducerIdV4, produceV9, Writer } from '@platformatic/kafka';
+import { createAPI, Writer } from '@platformatic/kafka';
+import { initProducerIdV4, produceV9 } from '@platformatic/kafka/apis';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';
 import { refusal, retryMs } from './connection.js';

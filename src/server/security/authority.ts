@@ -163,7 +163,7 @@ export function issuedMs(pem: string): number {
 }
 
 function importPublic(spki: Uint8Array): Promise<webcrypto.CryptoKey> {
-  return webcrypto.subtle.importKey('spki', spki, algorithm, true, ['verify']);
+  return webcrypto.subtle.importKey('spki', Buffer.from(spki), algorithm, true, ['verify']);
 }
 
 function signingKey(pem: string): Promise<webcrypto.CryptoKey> {

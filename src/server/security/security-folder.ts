@@ -32,14 +32,7 @@ import { retryWhileBusy } from '../../runtime/node/busy-files.js';
 import { syncFolder } from '../../runtime/node/shared-folders.js';
 
 export type SecretName =
-  | 'server.pem'
-  | 'token-key.pem'
-  | 'authority.pem'
-  | 'tokens.json'
-  | 'admin'
-  | 'join'
-  | 'revoked'
-  | 'other-brokers';
+  'server.pem' | 'token-key.pem' | 'authority.pem' | 'tokens.json' | 'admin' | 'join' | 'revoked' | 'other-brokers';
 
 const checksumSuffix = '.crc';
 

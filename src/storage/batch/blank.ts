@@ -39,7 +39,7 @@ export function blankBatch(
 /** Stops at the first malformed field. */
 function blankPath(message: Uint8Array, path: FieldPath): boolean {
   let isChanged = false;
-  for (let at = 0; at < message.length; ) {
+  for (let at = 0; at < message.length;) {
     const [tag, afterTag] = varintAt(message, at);
     const wire = tag % 8;
     const [length, start] = varintAt(message, afterTag);

@@ -175,7 +175,7 @@ export class Blanking {
     const handle = await this.#files.open(segment.path, from === 0 ? 'background' : 'read');
     try {
       let nextOffset = segment.base;
-      for (let position = from; position < to; ) {
+      for (let position = from; position < to;) {
         const gap = gaps.atPosition(segment.base, position);
         const length = Math.min(windowBytes, Math.min(to, gap?.resume ?? to) - position);
         await pace(length);

@@ -207,7 +207,7 @@ class Examiner {
   }
 
   async #scan(segment: Segment, next: Segment | undefined, handle: FileHandle, tally: Tally): Promise<void> {
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const end = await scanSegment(handle, { ...this.#point, position }, segment.size, (header) => {
         tally.batches++;
         tally.records += header.recordCount;
@@ -290,7 +290,7 @@ export async function* goodBatches(
   for (const { path, from, to, flips } of intactRanges) {
     const handle = correctedReads(await files.open(path, 'read'), path, flips);
     try {
-      for (let at = from; at < to; ) {
+      for (let at = from; at < to;) {
         const window = await readRange(handle, at, Math.min(to, at + windowBytes));
         let used = 0;
         for (let header = readBatch(window, 0); typeof header !== 'string'; header = readBatch(window, used)) {

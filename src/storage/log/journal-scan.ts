@@ -116,7 +116,7 @@ function readGeneration(
  */
 export function correctRecords(bytes: Uint8Array): void {
   const buffer = asBuffer(bytes);
-  for (let at = 0; at + journalAlignment <= bytes.length; ) {
+  for (let at = 0; at + journalAlignment <= bytes.length;) {
     const isUnused = buffer.readUInt32BE(at + 4) === 0;
     at += (isUnused ? undefined : (readJournalRecord(bytes, at) ?? corrected(bytes, at))?.length) ?? journalAlignment;
   }

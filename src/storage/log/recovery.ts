@@ -229,7 +229,7 @@ class Recovery {
     unsyncedRanges: UnsyncedRange[],
   ): Promise<ScanEnd> {
     segment.indexedFrom = position;
-    for (let from = position; ; ) {
+    for (let from = position; ;) {
       const end = await this.#scanOne(segment, from, unsyncedRanges);
       const isWhole = end.why === 'end' || end.why === 'zeros';
       if (isWhole && end.offset === next?.base) return end;

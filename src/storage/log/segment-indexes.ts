@@ -192,7 +192,7 @@ export class SegmentIndexes {
     begin: { readonly position: number; readonly offset: number } = { position: 0, offset: segment.base },
   ): Promise<ScanEnd> {
     const { truncations } = segment;
-    for (let from: ScanPoint = { ...begin, term: 0, timestampMs: 0 }; ; ) {
+    for (let from: ScanPoint = { ...begin, term: 0, timestampMs: 0 }; ;) {
       const end = await scanSegment(handle, from, limit, visit, headersOnly);
       const { synced } = segment;
       const next = this.#nextBase(segment);

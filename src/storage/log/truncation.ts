@@ -54,7 +54,7 @@ export async function findTruncationPoint(
 }
 
 async function findBatchEnd(handle: FileHandle, segment: Segment, end: number): Promise<TruncationPoint | undefined> {
-  for (let at = segment.index.find(end - 1); ; ) {
+  for (let at = segment.index.find(end - 1); ;) {
     const header = readHeader(await readRange(handle, at, at + headerBytes), 0);
     if (typeof header === 'string') return undefined;
     const next = at + header.length;

@@ -56,12 +56,7 @@ export interface Change {
 
 /** Why a command was refused. Nothing was appended. */
 export type Refusal =
-  | 'not the leader'
-  | 'handing over'
-  | 'not established'
-  | 'change in flight'
-  | 'not caught up'
-  | 'invalid';
+  'not the leader' | 'handing over' | 'not established' | 'change in flight' | 'not caught up' | 'invalid';
 
 export class Raft<T> {
   readonly id: number;

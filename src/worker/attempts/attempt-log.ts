@@ -211,7 +211,7 @@ export function eachLine(message: LogLine, take: (line: LogLine) => void): void 
     take(message);
     return;
   }
-  for (let at = 0; at < text.length || at === 0; ) {
+  for (let at = 0; at < text.length || at === 0;) {
     const found = text.indexOf('\n', at);
     const end = found < 0 ? text.length : found;
     const line = text.slice(at, end > at && text[end - 1] === '\r' ? end - 1 : end);

@@ -333,8 +333,7 @@ export interface FileProcessor extends StepDefaults {
    * that a process has started are killed with it, and after a timeout or cancel, unless they have left its process
    * group. Programs that a thread has started are not.
    *
-   * Threads can't start in a deleted working folder. On Node 20, a thread can't load a TypeScript file through `tsx`:
-   * use `process`, or compile the file.
+   * Threads can't start in a deleted working folder.
    */
   readonly runIn?: 'inline' | 'thread' | 'process';
   /** Maximum number of its runs at the same time, as for a task. Default with a thread or process: one per CPU core. */

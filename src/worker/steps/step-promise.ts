@@ -56,7 +56,7 @@ export class StepPromise extends Promise<unknown> {
   #isTaken = false;
 
   static {
-    Object.defineProperty(StepPromise.prototype, 'constructor', {
+    void Object.defineProperty(StepPromise.prototype, 'constructor', {
       get(this: object) {
         if (isDeriving || !(#subscriptions in this)) return StepPromise;
         this.#count(1);

@@ -124,7 +124,7 @@ export class MemoryShard {
 
   /** Writes the decisions that are due, and then performs all effects. */
   decide(): void {
-    for (let isQuiet = false; !isQuiet; ) {
+    for (let isQuiet = false; !isQuiet;) {
       const waiting = this.#effects.length;
       const decisions = this.core.decide(this.nowMs, monoMs);
       this.write(decisions);

@@ -141,7 +141,7 @@ t.test('a page of jobs is limited by the size of their arguments', async (t) => 
   const args = { pad: 'x'.repeat(60_000) };
   for (let i = 10; i < 50; i++) await ask('PUT', `${path}/j${i}`, { body: { processor: 'p', arguments: args } });
   const sizes: number[] = [];
-  for (let after = ''; after !== null; ) {
+  for (let after = ''; after !== null;) {
     const { body } = await ask('GET', `${path}?limit=1000&after=${after}`);
     sizes.push(body.jobs.length);
     after = body.next;

@@ -55,7 +55,7 @@ t.test('a bulk retry in steps retries each run once, although the runs fail agai
   for (let i = 0; i < 3; i++) await client.runs.submit('shop', { processor: 'fail', retry: { delaysMs: [3_600_000] } });
   const allWait = () => poll(async () => (await client.runs.count({ states: ['RETRY_WAIT'] })).total === 3);
   let done = 0;
-  for (let body = { action: 'retry', stepMs: 0, perSecond: 10 }; body !== null; ) {
+  for (let body = { action: 'retry', stepMs: 0, perSecond: 10 }; body !== null;) {
     await allWait();
     const step = (await server.ask('POST', '/apps/shop/bulk/runs', { headers, body })).body;
     [body, done] = [step.next, done + step.done];

@@ -226,7 +226,7 @@ t.test('a worker takes the runs of all shards of a split app, whose lease tokens
   while (new Set(ids.map((id) => id.split(':')[0])).size < 2 && ids.length < 100) ids.push(await submit('wide', {}));
   t.ok(ids.length < 100, 'the runs are in two shards');
   const taken = new Map<number, string>();
-  for (let count = 0; count < ids.length; ) {
+  for (let count = 0; count < ids.length;) {
     for (const { id, leaseToken } of await take({ running: [...taken.keys()] })) {
       taken.set(leaseToken, id);
       count++;

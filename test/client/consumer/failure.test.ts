@@ -19,7 +19,7 @@ t.test('readFailure accepts any bytes and returns a failure or undefined', async
   for (const text of ['', '{', 'null', '[]', '{}', '{"group":"g","topic":"t","firstError":"","lastError":""}']) {
     t.equal(readFailure(Buffer.from(text)), undefined, text);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.uint8Array(),
@@ -33,7 +33,7 @@ t.test('readFailure accepts any bytes and returns a failure or undefined', async
   const good = JSON.parse(
     Buffer.from(writeFailure(failedAgain(undefined, 'g', { topic: 't', partition: 0, offset: 0 }, 'e', 1))).toString(),
   ) as Record<string, unknown>;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...Object.keys(good)),
       fc.oneof(fc.constant(null), fc.constant(-1)),
@@ -53,11 +53,11 @@ t.test('the list of retry delays ends, and names that give an invalid retry topi
   checkRetryNames('a.b', 'c_d-1');
 });
 
-t.test('two groups never share a retry topic, and the name of a group without dots appears unchanged', (t) => {
+t.test('two groups never share a retry topic, and the name of a group without dots appears unchanged', async (t) => {
   t.equal(retryTopicName('billing', 'eu.orders'), 'retry.billing.eu.orders');
   t.equal(deadTopicName('eu.billing', 'orders'), 'dlq..1.eu.billing.orders');
   const name = fc.stringMatching(/^[a.1-]{1,5}$/);
-  fc.assert(
+  await fc.assert(
     fc.property(name, name, name, name, (group, topic, otherGroup, otherTopic) => {
       const isSame = group === otherGroup && topic === otherTopic;
       const prefix = deadTopicName(group, '');
@@ -68,5 +68,4 @@ t.test('two groups never share a retry topic, and the name of a group without do
     }),
     { numRuns: 5_000 },
   );
-  t.end();
 });

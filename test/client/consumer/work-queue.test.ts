@@ -142,7 +142,7 @@ t.test('property: order, concurrency limit, and no unfinished record below doneE
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('skip' as const), by: fc.nat(3) }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('pause' as const), on: fc.boolean() }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom<Order>('partition', 'key', 'none'),
       fc.integer({ min: 1, max: 4 }),
@@ -253,7 +253,7 @@ t.test(
     const records = fc.array(fc.record({ key: fc.constantFrom('a', 'b', 'c'), isResumed: fc.boolean() }), {
       maxLength: 25,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         order,
         fc.constantFrom(1, 4),

@@ -194,7 +194,7 @@ t.test('markOf accepts any bytes and returns a mark or undefined', async (t) => 
   const mark = { kind: 'replaying' as const, offsets: [1, 2], partition: 3, from: 4 };
   t.same(markOf({ headers: { [markHeader]: Buffer.from(writeMark(mark)) } }), mark);
   t.equal(markOf({ headers: {} }), undefined);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.uint8Array(),

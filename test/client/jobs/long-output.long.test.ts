@@ -20,7 +20,7 @@ const submit = async (client: TaskdClient, processor = 'chat'): Promise<string> 
 /** Reads page by page, as Python does. */
 async function paged(client: TaskdClient, id: string, options: WatchOptions): Promise<unknown[]> {
   const all: unknown[] = [];
-  for (let { after } = options; ; ) {
+  for (let { after } = options; ;) {
     const page = await client.runs.outputPage(id, { ...options, after, waitMs: 500 });
     for (const each of page.values)
       all.push(each.type === 'output' ? JSON.parse(`${Buffer.from(each.value)}`) : each.type.toUpperCase());

@@ -40,7 +40,7 @@ const movingRuns = fc
 const counts = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1 });
 
 t.test('each run comes once and in order, while runs move to the history and the search is resumed', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(movingRuns, counts, fc.array(fc.boolean()), (runs, sizes, resumes) => {
       const found: Copy[] = [];
       let now = 0;
@@ -50,7 +50,7 @@ t.test('each run comes once and in order, while runs move to the history and the
         merge.addShard(0);
         return merge;
       };
-      for (let merge = begin(); now < 10_000; ) {
+      for (let merge = begin(); now < 10_000;) {
         const question = merge.question();
         if (question.to === 'shards') {
           if (question.shards.length === 0) return false;

@@ -127,7 +127,7 @@ t.test('a producer uses new partitions, and a topic that was created again', asy
 t.test('a client forgets a closed producer', async (t) => {
   const { client: kit } = await brokerAndClient(t);
   const brokers = { runtime: kit.runtime, callers: kit.connections, topics: kit.topics };
-  const network = { brokerNetwork: () => brokers, topics: kit.topics, close: () => Promise.resolve() };
+  const network = { brokerNetwork: () => brokers, topics: kit.topics, artifacts: {}, close: () => Promise.resolve() };
   const client = new TaskdClient({} as ClientOptions, network as unknown as ClientNetwork);
   const closes: string[] = [];
   const producers = ['closed before', 'left open'].map((name) => {

@@ -14,8 +14,8 @@ function countPicks(picker: LeastDispatchedPicker, list: readonly Candidate[], c
   return counts;
 }
 
-t.test('candidates that are always usable get picks in proportion to their weights, at any moment', (t) => {
-  fc.assert(
+t.test('candidates that are always usable get picks in proportion to their weights, at any moment', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 40 }), (weights) => {
       const picker = new LeastDispatchedPicker(new SeededRandom(1));
       const list = listOf(...weights);
@@ -33,7 +33,6 @@ t.test('candidates that are always usable get picks in proportion to their weigh
     }),
     { numRuns: 60 },
   );
-  t.end();
 });
 
 t.test("a new or returning candidate doesn't get extra picks to catch up", (t) => {

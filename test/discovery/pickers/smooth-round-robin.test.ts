@@ -45,9 +45,9 @@ t.test('weights 5, 1, 1 give a a b a c a a', (t) => {
   t.end();
 });
 
-t.test('any weights give the same picks as nginx', (t) => {
+t.test('any weights give the same picks as nginx', async (t) => {
   const weight = fc.oneof(fc.integer({ min: 1, max: 5 }), fc.integer({ min: 1, max: 10_000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(weight, { minLength: 1, maxLength: 30 }), (weights) => {
       t.same(picks(new SmoothRoundRobin(weights), 300), picks(new Nginx(weights), 300));
       return true;
@@ -60,11 +60,10 @@ t.test('any weights give the same picks as nginx', (t) => {
   t.equal(differs, -1, 'the picks are the same for a long time');
   const equal = Array.from({ length: 7 }, () => 3);
   t.same(picks(new SmoothRoundRobin(equal), 14), [0, 1, 2, 3, 4, 5, 6, 0, 1, 2, 3, 4, 5, 6]);
-  t.end();
 });
 
-t.test('in each period, from any start, a member gets as many picks as its weight', (t) => {
-  fc.assert(
+t.test('in each period, from any start, a member gets as many picks as its weight', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 12 }),
       fc.nat(50),
@@ -77,7 +76,6 @@ t.test('in each period, from any start, a member gets as many picks as its weigh
       },
     ),
   );
-  t.end();
 });
 
 t.test('the order continues after a reset of the turn counter, and in a new object with the same lags', (t) => {

@@ -19,33 +19,35 @@ t.test('`zoneSplit` returns the result in its comment for callers 40, 40, 20 and
   t.end();
 });
 
-t.test('if all callers follow the split, every unit of weight gets the same load, and few calls cross zones', (t) => {
-  const zones = fc.integer({ min: 2, max: 6 });
-  const numbers = (count: number, min: number): Arbitrary<number[]> =>
-    fc.array(fc.integer({ min, max: 100 }), { minLength: count, maxLength: count });
-  fc.assert(
-    fc.property(
-      zones.chain((count) => fc.tuple(numbers(count, 1), numbers(count, 1))),
-      ([callers, weights]) => {
-        const all = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0);
-        const load = weights.map(() => 0);
-        let crossing = 0;
-        callers.forEach((count, own) => {
-          const { local, residual } = zoneSplit(own, callers, weights);
-          load[own]! += (count / all(callers)) * local;
-          residual.forEach((chance, zone) => {
-            load[zone]! += (count / all(callers)) * (1 - local) * chance;
+t.test(
+  'if all callers follow the split, every unit of weight gets the same load, and few calls cross zones',
+  async () => {
+    const zones = fc.integer({ min: 2, max: 6 });
+    const numbers = (count: number, min: number): Arbitrary<number[]> =>
+      fc.array(fc.integer({ min, max: 100 }), { minLength: count, maxLength: count });
+    await fc.assert(
+      fc.property(
+        zones.chain((count) => fc.tuple(numbers(count, 1), numbers(count, 1))),
+        ([callers, weights]) => {
+          const all = (values: readonly number[]): number => values.reduce((sum, value) => sum + value, 0);
+          const load = weights.map(() => 0);
+          let crossing = 0;
+          callers.forEach((count, own) => {
+            const { local, residual } = zoneSplit(own, callers, weights);
+            load[own]! += (count / all(callers)) * local;
+            residual.forEach((chance, zone) => {
+              load[zone]! += (count / all(callers)) * (1 - local) * chance;
+            });
+            crossing += (count / all(callers)) * (1 - local);
           });
-          crossing += (count / all(callers)) * (1 - local);
-        });
-        // Only the excess of callers over weight crosses zones.
-        const must = all(callers.map((count, i) => Math.max(0, count / all(callers) - weights[i]! / all(weights))));
-        return load.every((share, i) => near(share, weights[i]! / all(weights))) && near(crossing, must);
-      },
-    ),
-  );
-  t.end();
-});
+          // Only the excess of callers over weight crosses zones.
+          const must = all(callers.map((count, i) => Math.max(0, count / all(callers) - weights[i]! / all(weights))));
+          return load.every((share, i) => near(share, weights[i]! / all(weights))) && near(crossing, must);
+        },
+      ),
+    );
+  },
+);
 
 function inZones(counts: readonly number[], more: Partial<Candidate> = {}): Candidate[] {
   return counts.flatMap((count, zone) =>

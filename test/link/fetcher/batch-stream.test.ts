@@ -62,7 +62,7 @@ const sizes = fc.array(fc.nat(400), { minLength: 1, maxLength: 12 });
 const cuts = fc.array(fc.nat(6_000), { maxLength: 20 });
 
 t.test('every batch from the requested offset on is delivered once, however the payload is split', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, cuts, fc.nat(30), (sizes, cuts, skip) => {
       const { batches: all, end } = batches(sizes, 10);
       const received = new Received();
@@ -100,7 +100,7 @@ t.test('all batches are delivered if the payload is split at any byte', async (t
 });
 
 t.test('flipped bit: the damaged batch is not delivered, and the stream reports a problem', async () => {
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, cuts, fc.nat(), fc.nat(7), (sizes, cuts, at, bit) => {
       const payload = Buffer.concat(batches(sizes, 0).batches);
       const flippedAt = at % payload.length;
@@ -114,7 +114,7 @@ t.test('flipped bit: the damaged batch is not delivered, and the stream reports 
 });
 
 t.test('nothing is delivered after an invalid batch or a gap, or after the receiver has stopped', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 600 }), cuts, (bytes, cuts) => {
       const received = new Received();
       feed(bytes, cuts, 0, received);

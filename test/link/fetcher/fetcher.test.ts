@@ -64,7 +64,7 @@ for (const isZeroCopy of [true, false]) {
     const bytes = readFileSync(join(logFolder, name));
     let victim = 0;
     let next = 0;
-    for (let at = 0; at < segmentBytes / 2; ) {
+    for (let at = 0; at < segmentBytes / 2;) {
       const header = readHeader(bytes, at) as BatchHeader;
       victim = header.baseOffset;
       next = victim + header.recordCount;

@@ -220,7 +220,7 @@ t.test('property: heartbeats list every held partition and no released or lost o
     fc.record({ kind: fc.constant('refuse' as const), at: fc.nat(10) }),
     fc.record({ kind: fc.constant('time' as const), ms: fc.nat(8_000) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const rig = new Rig();
       const { core } = rig;

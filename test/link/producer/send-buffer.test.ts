@@ -102,8 +102,8 @@ t.test('whenOver waits only for earlier calls', (t) => {
   t.end();
 });
 
-t.test('random calls: the limit is never exceeded, every call ends, and every callback is called', (t) => {
-  fc.assert(
+t.test('random calls: the limit is never exceeded, every call ends, and every callback is called', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(3), fc.integer({ min: 1, max: 60 })), { maxLength: 200 }), (steps) => {
       const buffer = newBuffer(100, 100);
       const calls: Call[] = [];
@@ -133,7 +133,7 @@ t.test('random calls: the limit is never exceeded, every call ends, and every ca
         const waiting = calls.filter(({ state }) => state === 'new').reduce((sum, each) => sum + each.bytes, 0);
         if (used > 100 || waiting > 160 || buffer.bytes !== used || buffer.waitingBytes !== waiting) return false;
       }
-      for (let left = calls.filter(({ state }) => state === 'in'); left.length > 0; ) {
+      for (let left = calls.filter(({ state }) => state === 'in'); left.length > 0;) {
         for (const call of left) {
           call.state = 'over';
           buffer.leave(call);
@@ -148,5 +148,4 @@ t.test('random calls: the limit is never exceeded, every call ends, and every ca
       );
     }),
   );
-  t.end();
 });

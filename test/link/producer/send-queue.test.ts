@@ -302,8 +302,8 @@ class Broker {
   }
 }
 
-t.test('unreliable network: acknowledged batches are stored once and in order, refused ones never', (t) => {
-  fc.assert(
+t.test('unreliable network: acknowledged batches are stored once and in order, refused ones never', async () => {
+  await fc.assert(
     fc.property(fc.integer(), fc.array(fc.nat(99), { minLength: 50, maxLength: 300 }), (seed, dice) => {
       const queue = new SendQueue<string>(new SeededRandom(seed), { ...options, deliveryTimeoutMs: 300 });
       queue.identify(9);
@@ -369,7 +369,6 @@ t.test('unreliable network: acknowledged batches are stored once and in order, r
     }),
     { numRuns: 250 },
   );
-  t.end();
 });
 
 t.test("an acknowledged batch's memory is reused, unless the batch was sent twice", (t) => {

@@ -2,7 +2,6 @@ import { noClasses } from '../../../src/model/values/classes.js';
 import { parseExactly } from '../../../src/model/values/exact-json.js';
 import { fromJson } from '../../../src/model/values/from-json.js';
 import { keptTypes } from '../../../src/model/values/kept-types.js';
-import { cases } from '../../support/cases.js';
 import fc from '../../support/seeded-check.js';
 import t from '../../support/tap.js';
 
@@ -143,14 +142,14 @@ t.test('many rows are followed, and types that multiply are refused', async (t) 
   t.throws(() => kept([{}], wide, Array(1_000).fill({})), /too large or too deep to be kept/);
 });
 
-t.test('no edit makes the types unfit', async (t) => {
+t.test('no edit makes the types unfit', async () => {
   const known = Object.values(edits);
   const part = fc.oneof(
     fc.jsonValue({ maxDepth: 2 }),
     fc.constantFrom(...known.flatMap(([before, , now]) => [before, now])),
   );
   const edit = fc.oneof(part, fc.array(part, { maxLength: 4 }), fc.record({ due: part, a: part }));
-  const unfit = fc.check(
+  await fc.assert(
     fc.property(fc.constantFrom(...known), edit, fc.boolean(), ([before, types], now, isStale) => {
       let left: unknown = null;
       try {
@@ -160,7 +159,6 @@ t.test('no edit makes the types unfit', async (t) => {
       }
       fromJson(parseExactly(text(now), true), text(left), 'the arguments', noClasses);
     }),
-    { numRuns: cases(10_000) },
+    { numRuns: 10_000 },
   );
-  t.equal(unfit.counterexample, null);
 });

@@ -31,7 +31,7 @@ class Cents {
 }
 
 t.test('any carried value arrives equal, and its payload is JSON or its own bytes', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(carriedValue, (value) => {
       const payload = asArguments(value, listed);
       deepStrictEqual(read(payload, listed), value);
@@ -421,7 +421,7 @@ t.test('types that do not fit are refused, and reach no prototype', async (t) =>
   ];
   const word = fc.constantFrom(...names, '__proto__', 'constructor', '*', '0', 'name', 'message', 'Order');
   const tree = fc.anything({ key: word, values: [word, fc.constant(null), fc.nat(2)], maxDepth: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(tree, tree, (json, types) => {
       try {
         read(joinPayload(JSON.stringify(json), JSON.stringify(types)), listed);

@@ -24,7 +24,7 @@ class Side {
 
   /** Ticks until `ms` have passed. Returns true if the connection was reset by then. */
   pass(ms: number, wasPaused = false): boolean {
-    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) {
+    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs;) {
       this.#nowMs += tickMs;
       this.embedded.channel.tick(this.#nowMs, wasPaused);
     }

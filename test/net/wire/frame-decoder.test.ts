@@ -70,7 +70,7 @@ t.test('an already encoded message has the same bytes on the wire', (t) => {
   t.end();
 });
 
-t.test('frames are decoded correctly, wherever their bytes are split', (t) => {
+t.test('frames are decoded correctly, wherever their bytes are split', async (t) => {
   const bytes = encode(three);
   const whole = decode([bytes]);
   t.equal(whole.length, 3);
@@ -80,7 +80,7 @@ t.test('frames are decoded correctly, wherever their bytes are split', (t) => {
     if (JSON.stringify(got) !== JSON.stringify(whole)) t.fail(`cut at ${cut}`);
   }
   t.same(decode([...bytes].map((byte) => Uint8Array.of(byte))), whole, 'byte by byte');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(bytes.length)), (cuts) => {
       const places = [0, ...cuts.sort((a, b) => a - b), bytes.length];
       const chunks = places.slice(1).map((end, i) => bytes.subarray(places[i], end));
@@ -88,7 +88,6 @@ t.test('frames are decoded correctly, wherever their bytes are split', (t) => {
     }),
     { numRuns: 200 },
   );
-  t.end();
 });
 
 t.test('a frame is copied only if it spans several chunks', (t) => {
@@ -201,7 +200,7 @@ t.test('a payload that spans several chunks can be received in parts', async (t)
         if (isLast) order.push(correlation);
       };
     };
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const to = Math.min(bytes.length, at + 1 + random.below(random.below(2) === 0 ? 40 : 4_000));
       const chunk = Buffer.from(bytes.subarray(at, to));
       decoder.feed(chunk);

@@ -24,9 +24,9 @@ const step = fc.record({
   isDamaged: fc.boolean(),
 });
 
-t.test('the budget counts the bytes of unfinished frames, and gets all of them back', (t) => {
+t.test('the budget counts the bytes of unfinished frames, and gets all of them back', async (t) => {
   let refusals = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const budget = new GatherBudget(budgetBytes);
       const open = (): FrameDecoder => new FrameDecoder(openLimits, () => {}, budget);
@@ -57,7 +57,6 @@ t.test('the budget counts the bytes of unfinished frames, and gets all of them b
     { numRuns: 300 },
   );
   t.ok(refusals > 0, `${refusals} refusals`);
-  t.end();
 });
 
 t.test('a large frame arrives unchanged, and its memory grows with the bytes that have arrived', (t) => {

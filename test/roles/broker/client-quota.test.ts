@@ -47,8 +47,8 @@ t.test('ClientQuota tracks no clients if there is no limit, and otherwise a limi
   t.end();
 });
 
-t.test("a client that waits for delayed answers never exceeds its rate by more than one second's worth", (t) => {
-  fc.assert(
+t.test("a client that waits for delayed answers never exceeds its rate by more than one second's worth", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 4_000 }), { minLength: 1, maxLength: 100 }), (sizes) => {
       const quota = new ClientQuota(rates, 'x');
       let nowMs = 0;
@@ -61,7 +61,6 @@ t.test("a client that waits for delayed answers never exceeds its rate by more t
       return bytes <= 1_000 + nowMs + 1;
     }),
   );
-  t.end();
 });
 
 t.test("a broker enforces its clients' quotas", async (t) => {

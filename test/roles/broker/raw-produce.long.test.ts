@@ -226,10 +226,10 @@ t.test('randomly changed requests all get an answer, and the log stays intact', 
   t.match(states, [{ problem: undefined }]);
   const caller = kit.connections.to(again.address);
   let batches = 0;
-  for (let offset = 0; offset < states[0]!.highWatermark; ) {
+  for (let offset = 0; offset < states[0]!.highWatermark;) {
     const request = { partitions: [{ topicId, partition: 0, offset }], bytesMax: 1_000_000 };
     const { payload } = await caller.call(fetch, request);
-    for (let at = 0; at < payload.length; ) {
+    for (let at = 0; at < payload.length;) {
       const header = readBatch(payload, at);
       if (typeof header === 'string') throw new Error(header);
       if (compressionOf(header) === Compression.NONE) {

@@ -52,7 +52,7 @@ async function coldBroker(t: Test, isZeroCopy: boolean) {
       const { message, payload } = await ask({ partitions: [{ topicId, offset }], bytesMax: fetchBytesMax });
       const { highWatermark, error } = message.partitions[0]!;
       if (error) throw new Error(JSON.stringify(error));
-      for (let at = 0; at < payload.length; ) {
+      for (let at = 0; at < payload.length;) {
         const header = readBatch(payload, at);
         if (typeof header === 'string') throw new Error(header);
         offset = Math.max(offset, header.baseOffset + header.recordCount);
@@ -174,7 +174,7 @@ t.test('fetches with many partitions and invalid offsets are answered', async (t
   );
   t.equal(bytes.filter((each) => each > 0).length, partitionCount);
   t.ok(many.payload.length <= fetchBytesMax + segmentBytes);
-  for (let at = 0; at < many.payload.length; ) {
+  for (let at = 0; at < many.payload.length;) {
     const header = readBatch(many.payload, at);
     if (typeof header === 'string') throw new Error(header);
     at += header.length;

@@ -165,13 +165,13 @@ t.test('requests with random bytes are answered', async (t) => {
     // `setOverride` is answered later, when the override is on disk.
     return method.shape === 'stream' || method.id === setOverride.id ? answers <= 1 : answers === 1;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(method, wellFormed, (method, request) =>
       serve(method, method.request.decode(method.request.encode(request).finish())),
     ),
     { numRuns: 2_000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(method, fc.uint8Array({ maxLength: 60 }), (method, bytes) => {
       let request: unknown;
       try {
@@ -283,14 +283,14 @@ t.test('random frames from peers do not stop a name server', async (t) => {
     services.handlers.get(registryPeer.id)!(frame, { id: 1, clientId, abort() {} }, undefined);
   };
   await fc.assert(
-    fc.asyncProperty(sender, number, body, async (sender, incarnation, body) => {
+    fc.property(sender, number, body, async (sender, incarnation, body) => {
       const frame = { sender, incarnation, boot: 1, ...body };
       receive(taskd.PeerFrame.decode(taskd.PeerFrame.encode(frame).finish()), sender);
       await clock.advance(10);
     }),
     { numRuns: 2_000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
       let frame: taskd.PeerFrame;
       try {

@@ -125,8 +125,8 @@ t.test('the errors for an unusable folder say what to do', async (t) => {
   await folder.release();
 });
 
-t.test('files with random or changed bytes are rejected', (t) => {
-  fc.assert(
+t.test('files with random or changed bytes are rejected', async (t) => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 200 }),
       (bytes) => decodeSlot(bytes) === undefined && decodeOverrides(bytes) === undefined,
@@ -135,7 +135,7 @@ t.test('files with random or changed bytes are rejected', (t) => {
   );
   const slot = encodeSlot(1_764_136_000_123);
   const files = [slot.subarray(0, slot.indexOf(0)), encodeOverrides([override(1), override(2)])];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...files), fc.nat(), fc.integer({ min: 1, max: 255 }), (file, at, change) => {
       const bytes = Uint8Array.from(file);
       bytes[at % bytes.length]! ^= change;
@@ -143,7 +143,6 @@ t.test('files with random or changed bytes are rejected', (t) => {
     }),
   );
   t.equal(decodeSlot(encodeSlot(5)), 5);
-  t.end();
 });
 
 /** Fills the disk of a host. */

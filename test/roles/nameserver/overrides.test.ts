@@ -86,10 +86,10 @@ const entry: Arbitrary<Override> = fc.record({
   weightSet: stamp,
 });
 
-t.test('copies are equal after they have merged the same entries, in any order and with repeats', (t) => {
+t.test('copies are equal after they have merged the same entries, in any order and with repeats', async (t) => {
   const place = (each: Override): string => JSON.stringify(Object.entries(each).sort(([a], [b]) => (a < b ? -1 : 1)));
-  fc.assert(
-    fc.property(fc.array(entry, { maxLength: 30 }), fc.infiniteStream(fc.nat()), (entries, draws) => {
+  await fc.assert(
+    fc.property(fc.array(entry, { maxLength: 30 }), fc.iterator(fc.nat()), (entries, draws) => {
       const one = new Overrides();
       for (const each of entries) one.put(each);
       const other = new Overrides();
@@ -102,7 +102,6 @@ t.test('copies are equal after they have merged the same entries, in any order a
       return left === right && one.hash.join() === other.hash.join() && one.size === one.inForce().length;
     }),
   );
-  t.end();
 });
 
 t.test("the hash differs for different entries and doesn't depend on their history", (t) => {

@@ -90,10 +90,10 @@ t.test('an invalid selector is refused with the wrong term and the valid forms',
   t.end();
 });
 
-t.test('random text is parsed or refused with a known error', (t) => {
+t.test('random text is parsed or refused with a known error', async () => {
   const alphabet = fc.constantFrom(...'ab=!,() in', '\0', 'é');
   const text = fc.oneof(fc.string({ unit: alphabet, maxLength: 40 }), fc.string({ maxLength: 400 }));
-  fc.assert(
+  await fc.assert(
     fc.property(text, (text) => {
       try {
         Selector.parse(text)?.matches(claim);
@@ -103,10 +103,9 @@ t.test('random text is parsed or refused with a known error', (t) => {
     }),
     { numRuns: 5_000 },
   );
-  t.end();
 });
 
-t.test('an instance matches a selector if it matches all terms', (t) => {
+t.test('an instance matches a selector if it matches all terms', async () => {
   const key = fc.constantFrom('tag', 'zone', 'x', 'y');
   const value = fc.constantFrom('1', '2', '3');
   const term = fc.oneof(
@@ -121,14 +120,14 @@ t.test('an instance matches a selector if it matches all terms', (t) => {
     tags: fc.array(value, { maxLength: 2 }),
     metadata: fc.record({ x: value, y: value }, { requiredKeys: [] }) as Arbitrary<Record<string, string>>,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(term, { minLength: 1, maxLength: 5 }), some, (terms, fields) => {
       const instance = { ...claim, ...fields };
       return matches(terms.join(), instance) === terms.every((each) => matches(each, instance));
     }),
   );
   // `key` and `!key` never match the same instance.
-  fc.assert(
+  await fc.assert(
     fc.property(key, value, some, (k, v, fields) => {
       const instance = { ...claim, ...fields };
       return (
@@ -137,5 +136,4 @@ t.test('an instance matches a selector if it matches all terms', (t) => {
       );
     }),
   );
-  t.end();
 });

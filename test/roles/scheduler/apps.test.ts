@@ -36,8 +36,8 @@ t.test('the first binding of a name stays valid', async (t) => {
 
 const owner = { batchClass: BatchClass.OWNER };
 
-t.test('replay never throws, even for random bytes', (t) => {
-  fc.assert(
+t.test('replay never throws, even for random bytes', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(60), fc.uint8Array({ maxLength: 40 }))), (records) => {
       const table = new AppTable(8);
       records.forEach(([type, value], offset) => void table.replay(record(offset, type, value), owner));
@@ -48,7 +48,6 @@ t.test('replay never throws, even for random bytes', (t) => {
       return true;
     }),
   );
-  t.end();
 });
 
 t.test('two directories on the same log agree, and simultaneous calls share their records', async (t) => {

@@ -64,7 +64,7 @@ function emitting() {
       /** Each value with its passage. */
       async read(): Promise<string> {
         const found: string[] = [];
-        for (let offset = 0, count = 1; found.length < count; ) {
+        for (let offset = 0, count = 1; found.length < count;) {
           const request = new taskd.ReadOutputRequest({ run, index: found.length, offset });
           const page = await called<taskd.ReadOutputResponse>((call) => service.read(driver, request, call));
           found.push(...page.values.map(({ value, passage }) => `${Buffer.from(value!)}${passage}`));

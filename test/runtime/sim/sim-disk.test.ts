@@ -156,7 +156,7 @@ await t.test('reads return the latest writes, with and without syncs in between'
     fc.record({ cut: fc.nat(14_000) }),
     fc.constant('sync' as const),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), fc.nat(), (steps, seed) => {
       const disk = new SimDisk(new SeededRandom(seed));
       disk.createFile('/a');

@@ -34,7 +34,7 @@ t.test('an old Kafka is told apart from a broker that lacks a request', async (t
 t.test('versions are checked before the login', async (t) => {
   const keys: number[] = [];
   const server = createServer((socket) =>
-    socket.on('data', (request) => {
+    socket.on('data', (request: Buffer) => {
       keys.push(request.readInt16BE(4));
       // UNSUPPORTED_VERSION in the format of version 0, with the range 0 to 2 for ApiVersions.
       const body = Buffer.from('002300000001001200000002', 'hex');

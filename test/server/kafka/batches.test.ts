@@ -22,7 +22,7 @@ const batch = fc.record({
 const one: NewBatch[] = [{ batchClass: BatchClass.OWNER, records: [{ type: 1, value: Buffer.from('a') }] }];
 
 t.test('batches come back with their offsets, classes and times, and fillers only take up offsets', async (t) => {
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(batch, { minLength: 1, maxLength: 5 }), (batches) => {
       let offset = 1_007;
       const expected = batches.flatMap(({ batchClass, records, appendTimestampMs = 55 }) => {

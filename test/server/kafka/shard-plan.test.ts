@@ -106,7 +106,7 @@ t.test('after any starts, kills and pauses, all agree on a plan with exactly the
     fc.constantFrom('a', 'b', 'c', 'd'),
     fc.nat(9),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 25, size: 'max' }), (events) => {
       const group = new Group('z');
       for (const [kind, name, rounds] of events) {

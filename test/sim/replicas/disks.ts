@@ -59,7 +59,7 @@ export function batchesIn(disk: SimDisk, folder: string): StoredBatch[] {
     if (!name.endsWith('.log')) continue;
     const path = `${folder}/${name}`;
     const bytes = contentOf(disk, path);
-    for (let position = 0; ; ) {
+    for (let position = 0; ;) {
       const header = readBatch(bytes, position);
       if (typeof header === 'string') break;
       batches.push({ path, position, header });

@@ -197,7 +197,7 @@ export function featuresOf(seed: number): Feature[] {
 /** The `count`th of the seeds that draw all these features. */
 export function seedWith(features: readonly Feature[], count: number): number {
   let seed = 0;
-  for (let found = 0; found < count; ) {
+  for (let found = 0; found < count;) {
     const drawn = featuresOf(++seed);
     if (features.every((each) => drawn.includes(each))) found++;
   }

@@ -43,8 +43,8 @@ function read(batch: Uint8Array): StoredRecord[] {
   return records;
 }
 
-t.test('encoded records are decoded unchanged', (t) => {
-  fc.assert(
+t.test('encoded records are decoded unchanged', async () => {
+  await fc.assert(
     fc.property(fc.array(record, { minLength: 1, maxLength: 20 }), (records) => {
       const stored = read(build(records));
       return stored.every((got, i) => {
@@ -69,7 +69,6 @@ t.test('encoded records are decoded unchanged', (t) => {
       });
     }),
   );
-  t.end();
 });
 
 t.test('stampBatch leaves the body unchanged, and localCheck covers header and position', (t) => {
@@ -118,8 +117,8 @@ t.test('a truncated batch is reported as short at every length', (t) => {
   t.end();
 });
 
-t.test('for random bytes, readHeader returns a problem, and readRecords throws nothing but RecordError', (t) => {
-  fc.assert(
+t.test('for random bytes, readHeader returns a problem, and readRecords throws nothing but RecordError', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
       if (typeof readHeader(bytes, 0) !== 'string') return false;
       try {
@@ -131,7 +130,6 @@ t.test('for random bytes, readHeader returns a problem, and readRecords throws n
     }),
     { numRuns: 5_000 },
   );
-  t.end();
 });
 
 t.test('BatchBuilder refuses a record when the batch is full, and accepts one large record alone', (t) => {

@@ -19,8 +19,8 @@ const headerOf = (batch: Uint8Array): BatchHeader => {
   return header;
 };
 
-t.test('records of a compressed batch can be read', (t) => {
-  fc.assert(
+t.test('records of a compressed batch can be read', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 }), (values) => {
       const batch = gzipped(values);
       const header = headerOf(batch);
@@ -29,7 +29,6 @@ t.test('records of a compressed batch can be read', (t) => {
       return Buffer.compare(Buffer.concat(read), Buffer.concat(values)) === 0 && read.length === values.length;
     }),
   );
-  t.end();
 });
 
 t.test('a batch is compressed only if that makes it smaller', (t) => {
@@ -41,14 +40,14 @@ t.test('a batch is compressed only if that makes it smaller', (t) => {
   t.end();
 });
 
-t.test("a body that can't be decompressed causes a RecordError, whatever its bytes", (t) => {
+t.test("a body that can't be decompressed causes a RecordError, whatever its bytes", async (t) => {
   const asGzip = (body: Uint8Array): Uint8Array => altered(batchWithBody(body, 1), 82, 16, Compression.GZIP);
   const bomb = asGzip(gzipSync(Buffer.alloc(65 * 1024 * 1024)));
   t.ok(bomb.length < 100_000);
   t.throws(() => batchBody(bomb, headerOf(bomb)), { name: 'RecordError', message: /67108864/ });
   const strange = altered(batchWithBody(Buffer.of(1, 2), 1), 82, 16, Attribute.COMPRESSION_MASK);
   t.throws(() => batchBody(strange, headerOf(strange)), { name: 'RecordError', message: /codec 7/ });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 500 }), (body) => {
       const batch = asGzip(body);
       try {
@@ -59,5 +58,4 @@ t.test("a body that can't be decompressed causes a RecordError, whatever its byt
       return true;
     }),
   );
-  t.end();
 });

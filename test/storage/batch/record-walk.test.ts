@@ -46,18 +46,17 @@ function walked(batch: Uint8Array): number | undefined {
   }
 }
 
-t.test('walkRecords returns the number of written records', (t) => {
-  fc.assert(
+t.test('walkRecords returns the number of written records', async () => {
+  await fc.assert(
     fc.property(fc.array(record, { minLength: 1, maxLength: 30 }), (records) => {
       return walkRecords(batchOf(records), headerBytes) === records.length;
     }),
   );
-  t.end();
 });
 
-t.test('walkRecords accepts exactly what readRecords can read, whatever the bytes', (t) => {
+t.test('walkRecords accepts exactly what readRecords can read, whatever the bytes', async () => {
   const change = fc.tuple(fc.nat(2_000), fc.nat(255));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(record, { minLength: 1, maxLength: 4 }),
       fc.array(change, { maxLength: 4 }),
@@ -70,14 +69,13 @@ t.test('walkRecords accepts exactly what readRecords can read, whatever the byte
     ),
     { numRuns: 1_000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (body) => {
       const batch = Buffer.concat([new Uint8Array(headerBytes), body]);
       return walked(batch) === readable(batch);
     }),
     { numRuns: 2_000 },
   );
-  t.end();
 });
 
 t.test('only the copy of a failed record may exceed the size limit, and only by its allowance', async (t) => {

@@ -21,7 +21,7 @@ export function valuesIn(chunks: readonly Uint8Array[]): { base: number; values:
   let term = 0;
   let timestampMs = 0;
   for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const header = readBatch(chunk, at);
       if (typeof header === 'string') throw new Error(`a chunk holds no whole batch at ${at}: ${header}`);
       if (base < 0) base = header.baseOffset;
@@ -54,7 +54,7 @@ export async function allValues(log: PartitionLog, bytesMax: number = 1 << 20): 
 export async function valuesOverGaps(log: PartitionLog): Promise<{ values: string[]; gaps: string[] }> {
   const values: string[] = [];
   const gaps: string[] = [];
-  for (let offset = log.logStart; offset < log.syncedEnd; ) {
+  for (let offset = log.logStart; offset < log.syncedEnd;) {
     try {
       const read = valuesIn(await log.read(offset, 1 << 20));
       if (read.base !== offset) throw new Error(`asked for ${offset}, got ${read.base}`);

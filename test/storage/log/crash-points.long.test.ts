@@ -152,7 +152,7 @@ async function check(log: PartitionLog | undefined, before: Promised, after: Pro
   const mustEnd = Math.min(before.end, after.end);
   if (log.syncedEnd < mustEnd) throw new Error(`ends at ${log.syncedEnd}, ${mustEnd} was promised`);
   if (log.logStart > after.start) throw new Error(`begins at ${log.logStart}`);
-  for (let offset = log.logStart; offset < log.syncedEnd; ) {
+  for (let offset = log.logStart; offset < log.syncedEnd;) {
     const { base, values } = valuesIn(await log.read(offset, 1 << 20));
     for (const [i, value] of values.entries()) {
       const known = [before.values[base + i], after.values[base + i]];

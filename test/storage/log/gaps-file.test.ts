@@ -17,8 +17,8 @@ const anyGap: Arbitrary<Gap> = fc
   .filter(({ from, size }) => Number.isSafeInteger(from + size))
   .map(({ from, size, ...rest }) => ({ from, to: from + size, ...rest }));
 
-t.test('gaps: encoded gaps are decoded unchanged, and a changed byte is detected', (t) => {
-  fc.assert(
+t.test('gaps: encoded gaps are decoded unchanged, and a changed byte is detected', async (t) => {
+  await fc.assert(
     fc.property(fc.array(anyGap, { maxLength: 8 }), fc.nat(), fc.integer({ min: 1, max: 255 }), (gaps, at, flip) => {
       const bytes = encodeGaps(gaps);
       t.same(decodeGaps(bytes), gaps);
@@ -27,12 +27,10 @@ t.test('gaps: encoded gaps are decoded unchanged, and a changed byte is detected
     }),
     { numRuns: 200 },
   );
-  t.end();
 });
 
-t.test('gaps: random bytes are rejected without an exception', (t) => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => decodeGaps(bytes) === undefined));
-  t.end();
+t.test('gaps: random bytes are rejected without an exception', async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => decodeGaps(bytes) === undefined));
 });
 
 t.test('a gap contains the offsets from `from` to below `to`, and replaces the gaps inside it', (t) => {

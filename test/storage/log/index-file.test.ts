@@ -49,13 +49,13 @@ t.test('index: an encoded index is decoded unchanged, and the format is fixed', 
   t.end();
 });
 
-t.test('index: random bytes and randomly changed files are rejected', (t) => {
+t.test('index: random bytes and randomly changed files are rejected', async (t) => {
   const good = encodeIndex(segment, anIndex());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => decodeIndex(bytes) === undefined),
     { numRuns: 300 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(good.length - 1), fc.integer({ min: 1, max: 255 }), (at, change) => {
       const bytes = good.slice();
       bytes[at]! ^= change;
@@ -64,7 +64,6 @@ t.test('index: random bytes and randomly changed files are rejected', (t) => {
     { numRuns: 300 },
   );
   for (let length = 0; length < good.length; length++) t.equal(decodeIndex(good.subarray(0, length)), undefined);
-  t.end();
 });
 
 t.test('index: entries in the wrong order or out of range are rejected, even if the CRC is correct', (t) => {

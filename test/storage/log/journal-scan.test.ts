@@ -72,8 +72,8 @@ const anyState = fc.record({
   truncationEnd: fc.option(safe, { nil: undefined }),
 });
 
-t.test('journal: an encoded state is decoded unchanged', (t) => {
-  fc.assert(
+t.test('journal: an encoded state is decoded unchanged', async (t) => {
+  await fc.assert(
     fc.property(anyState, u32, u32, u32, (put, generation, number, flushStart) => {
       const bytes = new Uint8Array(replicaRecordBytes);
       writeReplicaRecord(bytes, 0, { generation, number, flushStart }, put);
@@ -82,7 +82,6 @@ t.test('journal: an encoded state is decoded unchanged', (t) => {
     }),
     { numRuns: 100 },
   );
-  t.end();
 });
 
 t.test('journal: a 128-byte record of the first version can be read', (t) => {
@@ -168,9 +167,9 @@ t.test('journal: the journal of another disk is rejected', (t) => {
   t.end();
 });
 
-t.test('journal: random bytes and random changes never cause an exception', (t) => {
+t.test('journal: random bytes and random changes never cause an exception', async () => {
   const good = generation(4, [state(1, 1), state(2, 1)], [[state(1, 2)], [state(2, 2)]]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 700 }), fc.nat(good.length - 1), (bytes, at) => {
       readJournal([bytes, bytes], diskId);
       const changed = Buffer.from(good);
@@ -180,5 +179,4 @@ t.test('journal: random bytes and random changes never cause an exception', (t) 
     }),
     { numRuns: 2_000 },
   );
-  t.end();
 });

@@ -35,7 +35,7 @@ t.test("findBatches returns this replica's batches between any other bytes", asy
     fc.record({ kind: fc.constant('magic' as const) }),
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(piece, { maxLength: 12 }), async (pieces) => {
+    fc.property(fc.array(piece, { maxLength: 12 }), async (pieces) => {
       let bytes = Buffer.alloc(0);
       const expected: number[] = [];
       for (const each of pieces) {

@@ -39,7 +39,6 @@ t.test('meta: every flipped bit and every truncation is detected', (t) => {
   t.end();
 });
 
-t.test('meta: random bytes are rejected', (t) => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => decodeMeta(bytes) === undefined));
-  t.end();
+t.test('meta: random bytes are rejected', async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => decodeMeta(bytes) === undefined));
 });

@@ -31,7 +31,7 @@ t.test('appended batches can be read from memory and from disk, after rolls and 
     { maxLength: 40 },
   );
   await fc.assert(
-    fc.asyncProperty(steps, fc.integer({ min: 100, max: 4_000 }), async (steps, bytesMax) => {
+    fc.property(steps, fc.integer({ min: 100, max: 4_000 }), async (steps, bytesMax) => {
       let folder = newFolder();
       const options = { segmentBytes: 3_000, tailCacheBytesMax: 40_000 };
       let store = await LogStore.open(runtime, folder, options);
@@ -242,7 +242,7 @@ t.test('each batch has a valid localCheck, and the batches of one turn form one 
   );
   if (typeof reading === 'string') throw new Error(reading);
   const starts: number[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const header = readBatch(bytes, at);
     if (typeof header === 'string') throw new Error(header);
     t.ok(matchesLocalCheck(header, reading.newest.states[0]!.salt, 0, at));

@@ -61,7 +61,7 @@ async function withSegment(
 function batches(folder: string): { bytes: Buffer; starts: number[] } {
   const file = readFileSync(join(folder, segment));
   const starts = [0];
-  for (let at = 0; at + 88 <= file.length && file.readUInt32BE(at + 16) > 0; ) {
+  for (let at = 0; at + 88 <= file.length && file.readUInt32BE(at + 16) > 0;) {
     at += file.readUInt32BE(at + 16);
     starts.push(at);
   }
@@ -209,7 +209,7 @@ t.test('random bytes in a segment are truncated or make the log read-only', asyn
   const above = await crashed('random-above', false);
   const { bytes } = batches(above);
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.uint8Array({ maxLength: 500 }),
       fc.nat(bytes.length),
       fc.boolean(),

@@ -31,7 +31,7 @@ async function bytesIn(regions: readonly FileRegion[]): Promise<Buffer> {
 /** Returns where each batch begins in the bytes, and its offsets. */
 function batchesIn(bytes: Uint8Array): { at: number; from: number; to: number }[] {
   const found: { at: number; from: number; to: number }[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const header = readBatch(bytes, at);
     if (typeof header === 'string') throw new Error(`no batch at ${at} of ${bytes.length}: ${header}`);
     found.push({ at, from: header.baseOffset, to: header.baseOffset + header.recordCount });

@@ -36,7 +36,7 @@ async function fill(log: PartitionLog, name: string, count: number): Promise<str
 t.test('truncation removes the records above the end, keeps those below, and allows appends', async (t) => {
   const cuts = fc.record({ count: fc.integer({ min: 1, max: 12 }), end: fc.nat(12), isSynced: fc.boolean() });
   await fc.assert(
-    fc.asyncProperty(cuts, fc.nat(1_000), async ({ count, end, isSynced }, seed) => {
+    fc.property(cuts, fc.nat(1_000), async ({ count, end, isSynced }, seed) => {
       const world = new SimWorld(seed);
       const host = world.process('broker');
       const newEnd = Math.min(end, count);

@@ -9,7 +9,7 @@
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-context</artifactId>
-      <version>6.2.14</version>
+      <version>7.1.1</version>
     </dependency>
   </dependencies>
 </project>

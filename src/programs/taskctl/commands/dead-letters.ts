@@ -271,7 +271,7 @@ async function replayRuns(session: CommandContext, ids: readonly string[], flags
   let exitCode: ExitCode = ExitCode.OK;
   let secondEndsMs = 0;
   try {
-    for (let index = 0; index < ids.length; ) {
+    for (let index = 0; index < ids.length;) {
       if (index % perSecond === 0) {
         const waitMs = secondEndsMs - performance.now();
         if (waitMs > 0) await sleep(waitMs);

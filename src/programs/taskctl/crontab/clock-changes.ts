@@ -13,7 +13,7 @@ function periodsOf(name: string, nowMs: number): Period[] {
   const { zone } = readZone(name);
   const nowSec = Math.floor(nowMs / 1_000);
   const periods: Period[] = [];
-  for (let startSec = nowSec; startSec < nowSec + aheadSec; ) {
+  for (let startSec = nowSec; startSec < nowSec + aheadSec;) {
     const { offsetSec, endSec } = zone.segmentAt(startSec);
     if (offsetSec !== periods.at(-1)?.offsetSec) periods.push({ startSec, offsetSec });
     startSec = endSec;

@@ -227,7 +227,7 @@ export class SqlScanner {
 
   #skipNestedComment(): void {
     commentEdge.lastIndex = this.#at + 2;
-    for (let depth = 1; depth > 0; ) depth += (commentEdge.exec(this.#text) ?? this.failCutOff())[0] === '/*' ? 1 : -1;
+    for (let depth = 1; depth > 0;) depth += (commentEdge.exec(this.#text) ?? this.failCutOff())[0] === '/*' ? 1 : -1;
     this.#at = commentEdge.lastIndex;
   }
 

@@ -11,7 +11,7 @@ const depthMax = 20;
  */
 export function readList<T>(sql: SqlScanner, entry: (at: number) => T): T[] {
   const entries = [entry(0)];
-  for (let depth = 0; ; ) {
+  for (let depth = 0; ;) {
     const { kind, text } = sql.next();
     if (kind === 'end') sql.failCutOff();
     if (kind === 'string' && depth === 0 && entries.at(-1) instanceof Buffer) {

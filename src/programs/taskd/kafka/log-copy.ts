@@ -150,7 +150,7 @@ function* batchesOf(all: readonly HistoryRecord[], storedMs: number): Generator<
     targetTopicId: 0,
     targetPartition: 0,
   };
-  for (let to = 0; to < all.length; ) {
+  for (let to = 0; to < all.length;) {
     const records: StoredRecord[] = [];
     for (let bytes = 0; to < all.length && bytes < stretchBytes; bytes += all[to++]!.value.length) {
       records.push({ ...empty, ...all[to]! });

@@ -53,9 +53,8 @@ async function withStores(
     await store.open();
     return store;
   };
-  let began: (term: ArtifactTerm) => void;
-  const claimed = new Promise<ArtifactTerm>((resolve) => (began = resolve));
-  const candidate = { nodeId: 'taskd move', isUrgent: true, isFit: () => true, began: began!, ended: stopStores };
+  const { promise: claimed, resolve: began } = Promise.withResolvers<ArtifactTerm>();
+  const candidate = { nodeId: 'taskd move', isUrgent: true, isFit: () => true, began, ended: stopStores };
   const terms = new ArtifactTerms(runtime, await openArtifactLog(cluster), candidate);
   const bucket = new WatchedBucket(runtime, offered.bucket, cluster.id);
   say('copying the artifacts');

@@ -57,7 +57,7 @@ async function hasIntact(store: ArtifactStore, app: string, { digest }: Artifact
 async function copyContent(from: ArtifactStore, to: ArtifactStore, app: string, file: ArtifactFile): Promise<boolean> {
   const { digest, size } = file;
   try {
-    for (let offset: number | undefined = 0; offset !== undefined; ) {
+    for (let offset: number | undefined = 0; offset !== undefined;) {
       const length = Math.min(transferBytesMax, size - offset);
       const bytes = length === 0 ? new Uint8Array(0) : await from.contents.readRange(file, offset, length);
       if (bytes === undefined) return false;

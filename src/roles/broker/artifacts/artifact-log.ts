@@ -137,7 +137,7 @@ export class ArtifactLog {
     const start = lastBeat ?? this.#nextOffset;
     const entries = this.#entries;
     for (const table of this.tables.values()) {
-      for (let row = 1; row < table.end; ) {
+      for (let row = 1; row < table.end;) {
         const rows: number[] = [];
         for (; row < table.end && rows.length < recordArtifactsMax; row++) if (table.numbers[row] !== 0) rows.push(row);
         this.changed(table, rows);

@@ -99,7 +99,7 @@ export class Collector {
     const usualMs = this.#clock.wallMs() + this.#store.usualLeaseMsMax;
     const kept = new Set<number>();
     const released = new Set<number>();
-    for (let next = named; next.length > 0; ) {
+    for (let next = named; next.length > 0;) {
       const rows: number[] = [];
       const holders: [ArtifactFile, HolderKind, endedMs: number][] = [];
       for (const [digests, endedMs] of next) {
@@ -135,7 +135,7 @@ export class Collector {
     isCandidate: (untilMs: number) => boolean,
     total: Collected,
   ): Promise<void> {
-    for (let isFull = true; isFull; ) {
+    for (let isFull = true; isFull;) {
       const rows: number[] = [];
       for (const row of table.holders.keys()) if (isCandidate(table.keepUntilMs[row]!)) rows.push(row);
       for (let row = 1; row < table.end && rows.length < namedArtifactsMax; row++) {

@@ -99,7 +99,7 @@ export async function takeCut(
   await committed(unsynced.map((each) => [`the topic with id ${each.topicId}`, each, each.logEnd]));
 
   hold.folders.add(`${folder}/${artifactsRoot}`).add(`${folder}/history`);
-  for (let areArtifactsCopied = false; ; ) {
+  for (let areArtifactsCopied = false; ;) {
     assertServing();
     const all = allPartitions(source);
     if (typeof all === 'string') {

@@ -229,7 +229,7 @@ export class BucketFiles implements ArtifactContents {
 /** Throws instead of yielding the last chunk if the local disk has changed the file. */
 async function* chunksOf(handle: FileHandle, file: ArtifactFile): AsyncGenerator<Uint8Array> {
   const hasher = newHasher();
-  for (let at = 0; at < file.size; ) {
+  for (let at = 0; at < file.size;) {
     const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, file.size - at));
     const count = await handle.read(chunk, at);
     hasher.update(chunk);

@@ -124,7 +124,7 @@ export async function readBack(partition: Partition, offsets: readonly number[])
   for (const offset of offsets) {
     if (offset < end) continue;
     for (const chunk of await partition.log.read(offset, readBytes)) {
-      for (let at = 0; at < chunk.length; ) {
+      for (let at = 0; at < chunk.length;) {
         const header = readHeader(chunk, at);
         if (typeof header === 'string') return found;
         const bytes = chunk.subarray(at, at + header.length);

@@ -412,9 +412,9 @@ async function lastMoved(partition: Partition): Promise<Moved> {
 
 async function lastMovedIn(partition: Partition, from: number, end: number): Promise<Moved | undefined> {
   let found: Moved | undefined;
-  for (let offset = from; offset < end; ) {
+  for (let offset = from; offset < end;) {
     for (const chunk of await partition.log.read(offset, readBytes)) {
-      for (let at = 0; at < chunk.length && offset < end; ) {
+      for (let at = 0; at < chunk.length && offset < end;) {
         const header = readHeader(chunk, at);
         if (typeof header === 'string') return found;
         if (header.recordCount === 1 && batchClass(header) === BatchClass.OWNER && !isControl(header)) {

@@ -152,7 +152,7 @@ export class DeadCounts {
     const from = Math.max(tally.readTo, partition.logStart);
     try {
       for (const chunk of await partition.log.read(from, readBytes)) {
-        for (let at = 0; at < chunk.length; ) {
+        for (let at = 0; at < chunk.length;) {
           const header = readHeader(chunk, at);
           if (typeof header === 'string' || header.baseOffset >= end) break;
           const body = chunk.subarray(at + headerBytes, at + header.length);

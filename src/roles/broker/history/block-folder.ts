@@ -277,7 +277,7 @@ export class BlockFolder {
     let all = opened;
     const outdated = new Set<BlockFile>();
     // A new part has a higher revision than its source, so it can outdate another file.
-    for (let isChanged = true; isChanged; ) {
+    for (let isChanged = true; isChanged;) {
       isChanged = false;
       for (const [file, others] of overlapsOf(all, ({ head }) => head)) {
         const known = [...others.map(({ head }) => head), ...this.revised];
@@ -301,7 +301,7 @@ export class BlockFolder {
   async #learnUnknown(opened: readonly BlockFile[]): Promise<void> {
     const heads = opened.map(({ head }) => head);
     if (this.unknownBelow === 0 || gapsIn(heads, this.unknownBelow).length > 0) return;
-    for (let below = this.unknownBelow; below > 0; ) {
+    for (let below = this.unknownBelow; below > 0;) {
       const state = await this.learnState(opened.filter(({ head }) => head.base < below));
       below = state !== undefined && state.unknownBelow < below ? state.unknownBelow : 0;
     }

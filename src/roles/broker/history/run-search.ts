@@ -8,7 +8,6 @@
  */
 
 import { inParallel } from '../../../base/in-parallel.js';
-import { groupedBy } from '../../../base/lists.js';
 import { historyPageBytes } from '../../../model/history-limits.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
@@ -159,7 +158,7 @@ class RunSearch {
     const values = new Map<SearchedBlock, Map<number, Uint8Array>>();
     const read = async ([block, some]: [SearchedBlock, Candidate[]]): Promise<void> => {
       const rows = some.map(({ row }) => row).sort((a, b) => b - a);
-      const groups = [...groupedBy(rows, (row) => Math.floor(row / groupRuns)).values()];
+      const groups = [...Map.groupBy(rows, (row) => Math.floor(row / groupRuns)).values()];
       const reader = await block.open();
       const found = new Map<number, Uint8Array>();
       await inParallel(groups, blocksMax, async (group) => {
@@ -168,7 +167,7 @@ class RunSearch {
       }).finally(() => reader.close());
       values.set(block, found);
     };
-    await inParallel([...groupedBy(candidates, ({ block }) => block)], blocksMax, (each) =>
+    await inParallel([...Map.groupBy(candidates, ({ block }) => block)], blocksMax, (each) =>
       read(each).catch((error: unknown) => this.#skip(each[0], error)),
     );
     return values;

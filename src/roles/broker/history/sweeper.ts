@@ -68,7 +68,7 @@ export class Sweeper {
   async forgetIds(): Promise<void> {
     if (this.#isForgetting) return;
     this.#isForgetting = true;
-    for (let hasFailed = false; this.#erasures.needsSweep && !this.#stopping.aborted; ) {
+    for (let hasFailed = false; this.#erasures.needsSweep && !this.#stopping.aborted;) {
       await this.sweep(this.#erasures.hidden(() => 0)).catch((error: unknown) => {
         if (!hasFailed && !this.#stopping.aborted) {
           const text = 'erased runs could not be removed from the history: trying again';

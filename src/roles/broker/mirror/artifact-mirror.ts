@@ -159,7 +159,7 @@ export class ArtifactMirror {
     const { lifetime } = this.#mirrorTerm;
     let unchecked = count;
     let failed = 0;
-    for (let before = Number.MAX_SAFE_INTEGER; before > 0; ) {
+    for (let before = Number.MAX_SAFE_INTEGER; before > 0;) {
       const page = this.#page(before);
       await lifetime.wait(this.#log.written());
       const lacking = (await this.#keep(repair.peer, page)).map((index) => page.names[index]!);

@@ -214,7 +214,7 @@ async function writeParts(
   next: (offset: number) => Promise<FilePart | Failure>,
   hasher: Hasher | undefined,
 ): Promise<true | Failure> {
-  for (let { bytes } = first, offset = 0; ; ) {
+  for (let { bytes } = first, offset = 0; ;) {
     await handle.write([bytes], offset);
     hasher?.update(bytes);
     offset += bytes.length;

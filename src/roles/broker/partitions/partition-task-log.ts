@@ -346,7 +346,7 @@ class TaskLogReader implements LogSubscription {
    * reader closed it from within its `batch` callback.
    */
   #deliver(chunk: Uint8Array): boolean {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#isClosed) return false;
       const header = readHeader(chunk, at);
       if (typeof header === 'string') {

@@ -24,7 +24,7 @@ export async function delayedRecords(
   let total = 0;
   let more = false;
   for (const { level, partition, from, to, holds, isCancelled } of backlogs) {
-    for (let next = from; next < to; ) {
+    for (let next = from; next < to;) {
       const stretch = await reader.read(partition, next, readBytes);
       if (stretch === undefined) break;
       for (const batch of stretch.batches) {

@@ -58,7 +58,7 @@ export class PeekReader {
     const batches: ReadBatch[] = [];
     for (const chunk of chunks) {
       this.spend(chunk.length);
-      for (let at = 0; at < chunk.length; ) {
+      for (let at = 0; at < chunk.length;) {
         const header = readHeader(chunk, at);
         assert(typeof header !== 'string', 'a log returns only whole batches that it has checked');
         batches.push({ header, bytes: chunk.subarray(at, at + header.length) });

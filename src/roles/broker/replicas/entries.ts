@@ -93,7 +93,7 @@ export function checkedEntries(members: Members, bytes: Uint8Array): BatchEntry[
 
 function split(members: Members, bytes: Uint8Array, read: typeof readHeader): BatchEntry[] | undefined {
   const entries: BatchEntry[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const header = read(bytes, at);
     if (typeof header === 'string') return undefined;
     entries.push(entryOf(members, header, bytes.subarray(at, at + header.length)));

@@ -94,7 +94,7 @@ export class ClusterLog {
   async #trim(): Promise<void> {
     this.#isTrimming = true;
     try {
-      for (let base = 0; base < this.#shard.base; ) {
+      for (let base = 0; base < this.#shard.base;) {
         base = this.#shard.base;
         await this.#options.partition.trimBefore(base);
       }

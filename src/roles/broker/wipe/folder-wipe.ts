@@ -92,7 +92,7 @@ export class FolderWipe {
 
   async #patiently<T>(stopping: AbortSignal, work: () => Promise<T>): Promise<T> {
     const { clock } = this.#runtime;
-    for (let waitedMs = 0; ; ) {
+    for (let waitedMs = 0; ;) {
       try {
         return await work();
       } catch (error) {

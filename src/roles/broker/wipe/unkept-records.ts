@@ -78,7 +78,7 @@ export async function findUnkept(
     if (runs.get(owner.run)?.push(offset) === undefined) runs.set(owner.run, [offset]);
     unaskedCount++;
   };
-  for (let offset = start; offset < end; ) {
+  for (let offset = start; offset < end;) {
     offset = await readSome(partition, offset, note, search);
     if (unaskedCount >= 4 * askedMax) await ask();
   }
@@ -102,7 +102,7 @@ async function readSome(
     throw error;
   }
   for (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const header = readHeader(chunk, at) as BatchHeader;
       const { baseOffset, recordCount } = header;
       if (!isControl(header)) readRecords(batchBody(chunk.subarray(at), header), baseOffset, recordCount, each);

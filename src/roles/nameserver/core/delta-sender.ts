@@ -56,7 +56,7 @@ export class DeltaSender {
 /** Packs consecutive changes of `log` into deltas, one per frame. `from` is the sequence number of `changes[0]`. */
 export function deltas(log: OwnerLog, from: number, changes: readonly Change[]): taskd.Delta.$Properties[] {
   const frames: taskd.Delta.$Properties[] = [];
-  for (let at = 0; at < changes.length; ) {
+  for (let at = 0; at < changes.length;) {
     const messages: taskd.Change.$Properties[] = [];
     const first = from + at;
     for (let bytes = 0; at < changes.length && bytes < frameBytesAim && messages.length < frameChangesMax; at++) {

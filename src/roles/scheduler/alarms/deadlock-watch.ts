@@ -85,7 +85,7 @@ export class DeadlockWatch {
     for (const { run } of active) yield run!;
     yield* this.#unconfirmed.values();
     this.#callers ??= this.#round(facts);
-    for (const limit = this.#graph.steps + stepsMax; this.#callers !== undefined && this.#graph.steps < limit; ) {
+    for (const limit = this.#graph.steps + stepsMax; this.#callers !== undefined && this.#graph.steps < limit;) {
       const { done, value } = this.#callers.next();
       if (done) this.#callers = undefined;
       else yield value;

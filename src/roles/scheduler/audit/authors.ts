@@ -43,7 +43,7 @@ export function isTypedSubmit({ clientId }: Peer, payload: Uint8Array): boolean 
 export function withAuthor(payload: Uint8Array, peer: Peer): Uint8Array {
   const isTyped = isTypedSubmit(peer, payload);
   const batches: Uint8Array[] = [];
-  for (let at = 0; at < payload.length; ) {
+  for (let at = 0; at < payload.length;) {
     const header = readHeader(payload, at) as BatchHeader;
     const builder = new BatchBuilder();
     readRecords(payload.subarray(at + headerBytes, at + header.length), 0, header.recordCount, (record) => {

@@ -258,7 +258,7 @@ export class Ownership implements Owner, Observer {
   }
 
   #wakeGates(): void {
-    for (let steps = 0, name: string | undefined; steps < timerStepsMax && (name = this.gateTimers.takeDue()); ) {
+    for (let steps = 0, name: string | undefined; steps < timerStepsMax && (name = this.gateTimers.takeDue());) {
       steps += 1 + this.#state.gates.wake(name);
     }
   }

@@ -85,7 +85,7 @@ export class HistoryBatch {
     const valuesMax = Math.ceil(bytesMax / runArgumentsBytesMax);
     const unreadAt = new Map<number, [ShardDriver, Unread]>();
     for (const [driver, unread] of this.#unread) for (const each of unread) unreadAt.set(each.index, [driver, each]);
-    for (let next = 0; next < this.#records.length; ) {
+    for (let next = 0; next < this.#records.length;) {
       const part = new HistoryBatch(this.#apps);
       part.#itemsPerRead = valuesMax;
       for (; next < this.#records.length && 2 * part.#records.length + part.#items < valuesMax; next++) {

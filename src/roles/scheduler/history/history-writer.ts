@@ -378,7 +378,7 @@ export class HistoryWriter {
    */
   async #awaitReader(queues: readonly Queue[]): Promise<void> {
     const { clock } = this.#runtime;
-    for (const endMs = clock.monotonicMs() + readMsMax; clock.monotonicMs() < endMs && !this.#isStopped; ) {
+    for (const endMs = clock.monotonicMs() + readMsMax; clock.monotonicMs() < endMs && !this.#isStopped;) {
       const ends = await this.#deps.historyEnds();
       const isRead = ({ driver, taken }: Queue): boolean =>
         ends.some((end) => end.shard === driver.shard && !isAfter(taken, end));

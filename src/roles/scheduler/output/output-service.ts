@@ -231,7 +231,7 @@ export class OutputService {
 
   async #fill(driver: ShardDriver, run: number, found: ReadRun, page: OutputPage, call: ReadCall): Promise<void> {
     const { shard } = driver;
-    for (let before = -1; page.index > before && !page.isFull; ) {
+    for (let before = -1; page.index > before && !page.isFull;) {
       before = page.index;
       const recent = this.#confirm(driver, run, before);
       if (recent !== undefined) page.add(recent.bytes, recent.offset);

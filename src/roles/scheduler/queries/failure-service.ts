@@ -95,7 +95,7 @@ export class FailureService {
   async #read(driver: ShardDriver, withRetries: boolean): Promise<void> {
     const { failures } = driver.core;
     const size = pageSize(driver, roundSize);
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const unread = await inSlices(this.#clock, failures.unread(size, withRetries));
       isLast = unread.length < size;
       for (let from = 0; from < unread.length; from += stepSize) {

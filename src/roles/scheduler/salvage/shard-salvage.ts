@@ -537,7 +537,7 @@ export class ShardSalvage {
     const about = { epoch: start, asOf, bytes, weight: this.#checkpoints.weight, logBytes: carriedBytes };
     for (let copy = 0; copy < 2; copy++) {
       const pieces: number[] = [];
-      for (const unwritten = new ByteQueue(parts); unwritten.bytes > 0; ) {
+      for (const unwritten = new ByteQueue(parts); unwritten.bytes > 0;) {
         pieces.push(offset);
         yield batch(RecordType.CHECKPOINT_PIECE, unwritten.take(pieceBytes));
       }

@@ -202,7 +202,7 @@ export class LogRewrite {
       copies = [];
       bytes = 0;
     };
-    for (let next = 0; next < offsets.length; ) {
+    for (let next = 0; next < offsets.length;) {
       const read = await this.#driver.records.copies(offsets.subarray(next), readBytes);
       next += read.length;
       for (const record of read) {

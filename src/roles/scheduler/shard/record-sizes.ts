@@ -30,7 +30,7 @@ export class RecordSizes {
       this.#clock,
       filtered(offsets, (offset, i) => (sizes[i] = this.of(offset)) === 0),
     );
-    for (let next = 0; next < unknown.length; ) {
+    for (let next = 0; next < unknown.length;) {
       for (const record of await this.#records.copies(unknown.subarray(next), readBytes)) {
         sizes[lastAtMost(offsets, unknown[next++]!)] = copyOverheadBytes + (record?.value?.length ?? 0);
       }

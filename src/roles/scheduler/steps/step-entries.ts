@@ -44,7 +44,7 @@ export async function readEntries(
   const page: StepEntry[] = [];
   const leftMsMin = call.remainingMs() * (1 - readShare / growthMax);
   let bytes = 0;
-  for (let count = firstReadEntries; page.length < entries.length; ) {
+  for (let count = firstReadEntries; page.length < entries.length;) {
     const next = entries.slice(page.length, page.length + count);
     const records = await driver.records.shared(next.map(({ at }) => at));
     for (const [i, entry] of next.entries()) {

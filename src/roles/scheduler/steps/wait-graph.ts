@@ -71,7 +71,7 @@ export class WaitGraph {
     const path: { readonly node: Node; readonly unvisited: Iterator<RunAddress, undefined> }[] = [];
     const undecided: Node[] = [];
     let address: RunAddress | undefined = start;
-    for (const limit = this.steps + stepsMax; this.steps++ < limit; ) {
+    for (const limit = this.steps + stepsMax; this.steps++ < limit;) {
       const blockers = this.#edges(address);
       if (typeof blockers !== 'object') return blockers ?? 'free';
       const from = path.at(-1)?.node;

@@ -40,7 +40,7 @@ t.test('the rules of holidays and of ordinary meetings occur on the same days as
     .filter((day) => !day.endsWith('02-29'));
   const isSame = (rule: string, start: string): boolean =>
     ours(`FREQ=${rule}`, start, 6).join() === theirs(`FREQ=${rule}`, start, 6).join();
-  fc.assert(fc.property(rules, starts, isSame), { numRuns: 300 });
+  await fc.assert(fc.property(rules, starts, isSame), { numRuns: 300 });
   t.pass('300 rules');
 });
 

@@ -172,7 +172,7 @@ t.test('any text gives jobs or findings, and no other error', async () => {
     '\n',
     '\n* * * * ',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 40, size: 'max' }), fc.boolean(), (pieces, hasUserColumn) => {
       const { drafts, scripts } = convert(pieces.join(''), hasUserColumn ? { owner: undefined } : {});
       return drafts.every((draft) => draft.refusal !== undefined || scripts.has(draft));
@@ -204,7 +204,7 @@ t.test('an export gives the times back, in words that cron knows', async (t) => 
     return fc.array(fc.oneof(value.map(String), range, stepped), { minLength: 1, maxLength: 3 }).map(String);
   };
   const meaning = (times: string): CronFields => new CronFields(readCron(translateSchedule(times, '').cron, 'cron'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.tuple(field(0, 59), field(0, 23), field(1, 31), field(1, 12), field(0, 7)), (fields) => {
       const { cron } = translateSchedule(fields.join(' '), '');
       return meaning(crontabTimes({ cron, dialect: 'cron' }).fields).equals(meaning(fields.join(' ')));

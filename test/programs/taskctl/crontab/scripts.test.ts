@@ -63,7 +63,7 @@ t.test(
     const unit = fc.constantFrom(...'%\\\'"$`&;#*~=- \t\n\r\x1b\x85aé日', '$(id)', '\\%');
     const text = fc.string({ unit, maxLength: 8 });
     const print = 'printf "[%s]" "$V" "$@"; cat';
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(text, { maxLength: 3 }), text, text, (args, value, input) => {
         const exec = { command: '/bin/sh', args: ['-c', print, 'sh', ...args], env: { V: value }, input };
         const isPortable = !/\\\\|\p{Cc}/u.test(commandText(exec));

@@ -69,7 +69,7 @@ t.test('any bytes survive the escapes of mysqldump', async (t) => {
     const literal = `'${text.replace(/[\0\n\r'"\\]/g, (each) => `\\${escapes[each] ?? each}`)}'`;
     return cellOf(`INSERT INTO \`log\` VALUES (${literal});INSERT INTO t (c) VALUES (${literal});`).equals(bytes);
   });
-  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 300 }));
+  await t.resolves(fc.assert(property, { seed: 1, numRuns: 300 }));
 });
 
 t.test('job data is read from properties and from serialized strings', async (t) => {
@@ -150,7 +150,7 @@ t.test('a damaged file is converted or refused, and causes no other error', asyn
         if (!(error instanceof InputError)) throw error;
       }
     });
-    t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 200 }), name);
+    await t.resolves(fc.assert(property, { seed: 1, numRuns: 200 }), name);
   }
 });
 

@@ -71,7 +71,7 @@ t.test(
 
 t.test('output is the same in any chunks', async (t) => {
   const lines = fc.array(fc.string({ unit: 'grapheme' }).map((line) => line.replaceAll('\0', '')));
-  fc.assert(
+  await fc.assert(
     fc.property(lines, fc.integer({ min: 1, max: 9 }), (each, size) => {
       const text = each.join('\n');
       const logged: string[] = [];

@@ -16,7 +16,7 @@ const step = fc.record({
   size: fc.nat(10_000),
 });
 
-t.test('the table behaves like a Map while it grows and reuses rows', (t) => {
+t.test('the table behaves like a Map while it grows and reuses rows', async (t) => {
   const steps = fc.array(step, { maxLength: 400, size: 'max' });
   const property = fc.property(fc.nat(), steps, fc.integer({ min: 1, max: 20 }), (salt, steps, pageSize) => {
     const table = new ArtifactTable('shop', salt);
@@ -56,7 +56,6 @@ t.test('the table behaves like a Map while it grows and reuses rows', (t) => {
     const page = newest.slice(0, pageSize).flatMap(([key]) => [...digests[key]!]);
     deepStrictEqual([...table.digestsOf(table.newest(before, pageSize))], page);
   });
-  fc.assert(property);
+  await fc.assert(property);
   t.pass();
-  t.end();
 });

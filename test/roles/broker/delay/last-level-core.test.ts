@@ -356,10 +356,9 @@ function readsBackTheSame(steps: readonly Step[]): boolean {
   return [...lows].every((low) => JSON.stringify(state(log, low)) === whole);
 }
 
-t.test('a log trimmed at the offset of low() replays to the same state', (t) => {
+t.test('a log trimmed at the offset of low() replays to the same state', async () => {
   const step = fc.record({ what: fc.nat(12), a: fc.nat(20), b: fc.nat(2) });
-  fc.assert(fc.property(fc.array(step, { maxLength: 60 }), readsBackTheSame), { numRuns: 500 });
-  t.end();
+  await fc.assert(fc.property(fc.array(step, { maxLength: 60 }), readsBackTheSame), { numRuns: 500 });
 });
 
 t.test('a Cancel whose record was trimmed removes no other record', (t) => {
@@ -414,10 +413,10 @@ function keepsPromises(dueMs: number, steps: readonly Step[]): boolean {
   return !isPromised || core.pending === 0;
 }
 
-t.test('a confirmed Cancel takes effect, even if later Cancels name another due time', (t) => {
+t.test('a confirmed Cancel takes effect, even if later Cancels name another due time', async (t) => {
   const step = fc.record({ what: fc.nat(11), a: fc.nat(20), b: fc.nat(2) });
   const steps = fc.array(step, { maxLength: 30 });
-  fc.assert(fc.property(fc.integer({ min: 1, max: 500_000 }), steps, keepsPromises), { numRuns: 2_000 });
+  await fc.assert(fc.property(fc.integer({ min: 1, max: 500_000 }), steps, keepsPromises), { numRuns: 2_000 });
   const cancel = (a: number) => ({ what: 0, a, b: 0 });
   const long = { what: 4, a: 20, b: 2 };
   t.ok(keepsPromises(50_000, [cancel(10), cancel(6), long]), 'the second Cancel has an earlier due time');
@@ -425,5 +424,4 @@ t.test('a confirmed Cancel takes effect, even if later Cancels name another due 
     keepsPromises(50_000, [cancel(6), cancel(10), { what: 8, a: 0, b: 0 }, long]),
     'the second Cancel has a later due time',
   );
-  t.end();
 });

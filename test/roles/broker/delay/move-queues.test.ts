@@ -2,13 +2,13 @@ import { MoveQueues, type Moving } from '../../../../src/roles/broker/delay/move
 import fc from '../../../support/seeded-check.js';
 import t from '../../../support/tap.js';
 
-t.test('all records below low are at their destinations, even if batches fail and are split differently', (t) => {
+t.test('all records below low are at their destinations, even if batches fail and are split differently', async () => {
   const step = fc.oneof(
     { weight: 4, arbitrary: fc.record({ op: fc.constant('read' as const), to: fc.nat(3), count: fc.nat(4) }) },
     { weight: 3, arbitrary: fc.record({ op: fc.constant('send' as const) }) },
     { weight: 3, arbitrary: fc.record({ op: fc.constant('settle' as const), how: fc.nat(3) }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const queues = new MoveQueues<Moving>(0);
       const destinationOf = new Map<number, number>();
@@ -50,5 +50,4 @@ t.test('all records below low are at their destinations, even if batches fail an
     }),
     { numRuns: 300 },
   );
-  t.end();
 });

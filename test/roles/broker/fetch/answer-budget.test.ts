@@ -33,7 +33,7 @@ t.test("a peer can't begin a read while too many of its bytes are unread", async
 
 t.test('all peers together stay within the limit', async () => {
   const step = fc.record({ peer: fc.nat(4), bytes: fc.nat(300), left: fc.nat(400), does: fc.nat(9) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const owned = new AnswerBudget(1_000, 200);
       const peers = Array.from({ length: 5 }, () => ({ at: new FakePeer(), reads: [] as number[] }));
@@ -95,7 +95,7 @@ t.test('the lent bytes never exceed the limit', async () => {
     left: fc.nat(400),
     closes: fc.nat(20),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const lent = new AnswerBudget(1_000);
       const peers = Array.from({ length: 5 }, () => new FakePeer());

@@ -304,7 +304,7 @@ t.test('a large group is described in several answers', async (t) => {
   const answers: taskd.DescribeGroupResponse[] = [];
   const bytes: number[] = [];
   const from = { afterMember: '', afterTopicId: 0, afterPartition: 0 };
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const { message } = await caller.call(describeGroup, { group: 'mailers', ...from });
     answers.push(message);
     bytes.push(taskd.DescribeGroupResponse.encode(message).finish().length);

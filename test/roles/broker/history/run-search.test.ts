@@ -72,7 +72,7 @@ t.test('pages whose time is over still make progress, and miss nothing', async (
     let ms = 0;
     const slow = { monotonicMs: () => (ms += 60), timer: clock.timer.bind(clock) } as typeof clock;
     const query = { ...anyRun, filter: new taskd.RunFilter() };
-    for (let before: taskd.RunPosition | undefined; pages++ === 0 || before !== undefined; ) {
+    for (let before: taskd.RunPosition | undefined; pages++ === 0 || before !== undefined;) {
       const page = await rig.history.store!.read((view) => searchRuns(slow, view, { ...query, before }));
       found.push(...page.runs!.map(({ run }) => run!.run!));
       before = (page.next ?? undefined) as typeof before;

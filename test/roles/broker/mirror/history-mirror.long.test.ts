@@ -85,7 +85,7 @@ class Leader {
     };
     return this.#rig.on(this.#rig.broker(this.#id), async ({ clock }) => {
       const found: number[] = [];
-      for (let before: number | undefined = Number.POSITIVE_INFINITY; before !== undefined; ) {
+      for (let before: number | undefined = Number.POSITIVE_INFINITY; before !== undefined;) {
         const page = await this.store.read((view) => searchBlocks(clock, view, { ...query, before: before! }));
         for (const { run } of page.runs) found.push(run!.run!);
         before = page.next as number | undefined;

@@ -43,7 +43,7 @@ t.test("a mover's state never expires", (t) => {
   t.end();
 });
 
-t.test('MoverTable agrees with a search of the whole log after commits and reopening', (t) => {
+t.test('MoverTable agrees with a search of the whole log after commits and reopening', async () => {
   const step = fc.oneof(
     {
       weight: 6,
@@ -57,7 +57,7 @@ t.test('MoverTable agrees with a search of the whole log after commits and reope
     { weight: 2, arbitrary: fc.record({ op: fc.constant('commit' as const), share: fc.nat(100) }) },
     { weight: 1, arbitrary: fc.record({ op: fc.constant('reopen' as const), share: fc.constant(0) }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       let table = new ProducerTable();
       let log: AppendedBatch[] = [];
@@ -88,5 +88,4 @@ t.test('MoverTable agrees with a search of the whole log after commits and reope
     }),
     { numRuns: 500 },
   );
-  t.end();
 });

@@ -55,9 +55,9 @@ t.test('partition snapshot: impossible values and other files are rejected', (t)
   t.end();
 });
 
-t.test('partition snapshot: random bytes and random changes never cause an exception', (t) => {
+t.test('partition snapshot: random bytes and random changes never cause an exception', async () => {
   const good = encodePartitionSnapshot(snapshot);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(good.length - 1), fc.nat(255), (noise, at, value) => {
       decodePartitionSnapshot(noise, 120);
       const bytes = good.slice();
@@ -66,7 +66,6 @@ t.test('partition snapshot: random bytes and random changes never cause an excep
     }),
     { numRuns: 500 },
   );
-  t.end();
 });
 
 const appends = fc.array(
@@ -74,8 +73,8 @@ const appends = fc.array(
   { maxLength: 40 },
 );
 
-t.test('a table restored from a snapshot has the committed state and nothing else', (t) => {
-  fc.assert(
+t.test('a table restored from a snapshot has the committed state and nothing else', async () => {
+  await fc.assert(
     fc.property(appends, fc.nat(40), (list, committed) => {
       const table = new ProducerTable();
       const next = new Map<number, number>();
@@ -110,7 +109,6 @@ t.test('a table restored from a snapshot has the committed state and nothing els
     }),
     { numRuns: 200 },
   );
-  t.end();
 });
 
 t.test('partition snapshot: a range of control records is kept apart from the movers', async (t) => {

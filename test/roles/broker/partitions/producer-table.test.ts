@@ -160,8 +160,8 @@ const step = fc.oneof(
   { weight: 2, arbitrary: fc.record({ op: fc.constant('commit' as const), share: fc.nat(100) }) },
 );
 
-t.test('ProducerTable agrees with a search of the whole log after commits and reopening', (t) => {
-  fc.assert(
+t.test('ProducerTable agrees with a search of the whole log after commits and reopening', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       let table = new ProducerTable();
       const log: AppendedBatch[] = [];
@@ -213,7 +213,6 @@ t.test('ProducerTable agrees with a search of the whole log after commits and re
     }),
     { numRuns: 400 },
   );
-  t.end();
 });
 
 t.test('a full table replaces producers that have been idle for a day, also in replay', (t) => {

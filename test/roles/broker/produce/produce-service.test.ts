@@ -48,7 +48,7 @@ t.test('the bytes that wait for the disk are limited, per connection and in tota
   });
   t.equal(waiters.length, Math.floor(peerProduceBytesMax / payload.length));
   for (let peer = 2; refusal.message.includes('this connection'); peer++) {
-    for (refusal = send(peer); refusal === undefined; ) refusal = send(peer);
+    for (refusal = send(peer); refusal === undefined;) refusal = send(peer);
   }
   t.match(refusal, { code: ErrorCode.BUSY, message: new RegExp(`all connections .* the limit is ${produceBytesMax}`) });
   t.ok(service.waitingBytes <= produceBytesMax);

@@ -134,9 +134,9 @@ t.test('compressed batches are refused if they are invalid or too large when unp
   t.end();
 });
 
-t.test('a payload with random changes is accepted or gives a TaskdError', (t) => {
+t.test('a payload with random changes is accepted or gives a TaskdError', async () => {
   const destination = { ...client, internal: true };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(good.length - 1), fc.nat(255)), { minLength: 1, maxLength: 8 }), (changes) => {
       const payload = good.slice();
       for (const [at, byte] of changes) payload[at] = byte;
@@ -144,14 +144,14 @@ t.test('a payload with random changes is accepted or gives a TaskdError', (t) =>
     }),
     { numRuns: 2_000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(40), (body, count) => {
       return typeof outcome(batchWithBody(body, count), destination) === 'string';
     }),
     { numRuns: 2_000 },
   );
   const packed = altered(batchWithBody(gzipSync(good.subarray(88)), 1), 82, 16, Compression.GZIP);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.integer({ min: 88, max: packed.length - 1 }), fc.nat(255)), { minLength: 1, maxLength: 4 }),
       (changes) => {
@@ -163,7 +163,6 @@ t.test('a payload with random changes is accepted or gives a TaskdError', (t) =>
     ),
     { numRuns: 2_000 },
   );
-  t.end();
 });
 
 t.test('damaged payloads that are accepted can be read', (t) => {

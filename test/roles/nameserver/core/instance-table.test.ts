@@ -10,8 +10,8 @@ const write = fc.record({
   ends: fc.boolean(),
 });
 
-t.test('the checksums of a log depend only on its state', (t) => {
-  fc.assert(
+t.test('the checksums of a log depend only on its state', async () => {
+  await fc.assert(
     fc.property(fc.array(write), (writes) => {
       const instances = new InstanceTable();
       const log = new OwnerLog('a');
@@ -35,7 +35,6 @@ t.test('the checksums of a log depend only on its state', (t) => {
       return log.hashA === other.hashA && log.hashB === other.hashB && log.entries.size === state.size;
     }),
   );
-  t.end();
 });
 
 t.test('logs with different states have different checksums', (t) => {

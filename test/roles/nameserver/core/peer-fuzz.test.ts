@@ -112,8 +112,8 @@ function hear(cluster: CoreCluster, message: PeerMessage): void {
   cluster.settle();
 }
 
-t.test("random frames don't crash a node, and its clients can still register", (t) => {
-  fc.assert(
+t.test("random frames don't crash a node, and its clients can still register", async () => {
+  await fc.assert(
     fc.property(fc.array(frame, { minLength: 1, maxLength: 60 }), (frames) => {
       const cluster = CoreCluster.settled('a', 'b', 'c');
       cluster.act('a', (core) => core.register(1, claimOf('mine', 1), cluster.nowMs));
@@ -133,12 +133,11 @@ t.test("random frames don't crash a node, and its clients can still register", (
     }),
     { numRuns: 150 },
   );
-  t.end();
 });
 
-t.test("random bytes as a frame don't crash a node", (t) => {
+t.test("random bytes as a frame don't crash a node", async () => {
   const cluster = CoreCluster.settled('a', 'b');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
       let decoded: taskd.PeerFrame;
       try {
@@ -153,7 +152,6 @@ t.test("random bytes as a frame don't crash a node", (t) => {
     }),
     { numRuns: 3_000 },
   );
-  t.end();
 });
 
 t.test('the number of owners is limited', (t) => {
@@ -180,7 +178,7 @@ t.test("chunks that weren't requested and snapshots that never end are dropped",
   }
   t.ok(chunks <= instancesMax / 2_000 + 1, `given up after ${chunks} chunks`);
   t.ok(receiver.mayPull('o', 'b', 0, 0));
-  for (chunks = 0; receiver.isPulling('o') && chunks < 1_000; ) {
+  for (chunks = 0; receiver.isPulling('o') && chunks < 1_000;) {
     receiver.take('o', 'b', { snapshot: 1, chunk: chunks++ }, 0);
   }
   t.ok(chunks <= 2, 'an empty chunk that is not the last one ends the pull');

@@ -312,7 +312,7 @@ t.test('random operations keep the invariants', (t) => {
   t.end();
 });
 
-t.test('random bytes are read as a claim or refused with INVALID', (t) => {
+t.test('random bytes are read as a claim or refused with INVALID', async (t) => {
   const names = fc.oneof(fc.string({ maxLength: 200 }), fc.constantFrom('a', 'b'));
   const message = fc.record(
     {
@@ -342,11 +342,10 @@ t.test('random bytes are read as a claim or refused with INVALID', (t) => {
       return isTaskdError(error, ErrorCode.INVALID);
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(message, (each) => check(taskd.Instance.encode(each).finish())),
     { numRuns: 1_000 },
   );
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), check), { numRuns: 2_000 });
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), check), { numRuns: 2_000 });
   t.throws(() => claimFrom(undefined), /no instance/);
-  t.end();
 });

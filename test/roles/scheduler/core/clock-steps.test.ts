@@ -31,7 +31,7 @@ function restart(h: Harness): number {
 /** Lets the time pass, and returns the nominal times of the runs that jobs have created. All runs succeed. */
 function firesIn(h: Harness, session: number, ms: number): number[] {
   const found: number[] = [];
-  for (const end = h.nowMs + ms; h.nowMs < end; ) {
+  for (const end = h.nowMs + ms; h.nowMs < end;) {
     h.pass(Math.min(500, end - h.nowMs), [session]);
     for (const { run, token, dueMs } of h.take('dispatch')) {
       found.push(dueMs);

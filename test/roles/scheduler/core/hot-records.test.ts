@@ -18,9 +18,9 @@ const text = fc.string({ maxLength: 40 }).map((each) => new TextDecoder().decode
 const decoder = new TextDecoder();
 const same = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0;
 
-t.test('a RunSubmit from the generated codec is read correctly', (t) => {
+t.test('a RunSubmit from the generated codec is read correctly', async () => {
   const into = newSubmitFields();
-  fc.assert(
+  await fc.assert(
     fc.property(
       number,
       text,
@@ -57,13 +57,12 @@ t.test('a RunSubmit from the generated codec is read correctly', (t) => {
       },
     ),
   );
-  t.end();
 });
 
-t.test('a RunLeased has the same bytes as from the generated codec, and is read back correctly', (t) => {
+t.test('a RunLeased has the same bytes as from the generated codec, and is read back correctly', async () => {
   const writer = new HotWriter();
   const into = newLeasedFields();
-  fc.assert(
+  await fc.assert(
     fc.property(
       number,
       number,
@@ -91,13 +90,12 @@ t.test('a RunLeased has the same bytes as from the generated codec, and is read 
       },
     ),
   );
-  t.end();
 });
 
-t.test('a RunReport has the same bytes as from the generated codec, and is read back correctly', (t) => {
+t.test('a RunReport has the same bytes as from the generated codec, and is read back correctly', async () => {
   const writer = new HotWriter();
   const into = newReportFields();
-  fc.assert(
+  await fc.assert(
     fc.property(
       number,
       number,
@@ -125,15 +123,14 @@ t.test('a RunReport has the same bytes as from the generated codec, and is read 
       },
     ),
   );
-  t.end();
 });
 
-t.test('the readers never throw, even for random and truncated bytes', (t) => {
+t.test('the readers never throw, even for random and truncated bytes', async (t) => {
   const writer = new HotWriter();
   const submit = newSubmitFields();
   const leased = newLeasedFields();
   const report = newReportFields();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (value) => {
       readSubmit(value, submit);
       readLeased(value, leased);
@@ -150,5 +147,4 @@ t.test('the readers never throw, even for random and truncated bytes', (t) => {
   t.notOk(readSubmit(Buffer.from('1264', 'hex'), submit), 'a length beyond the end');
   t.ok(readSubmit(Buffer.from('f80701' + '0805', 'hex'), submit), 'an unknown field is skipped');
   t.equal(submit.appId, 5);
-  t.end();
 });

@@ -53,7 +53,7 @@ t.test('a suspect that waits for a long run holds up other runs only for a short
   const { token } = h.dispatch();
   const session = h.worker('long', { processors: ['long', 'p'] }, [token]);
   let longest = 0;
-  for (let seconds = 0; seconds < 25; ) {
+  for (let seconds = 0; seconds < 25;) {
     const short = h.client(encode.submit({}));
     let waited = 0;
     for (; h.state(short) === RunState.READY && waited < 25; waited++) h.pass(1_000, [session]);

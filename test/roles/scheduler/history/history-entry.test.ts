@@ -25,7 +25,7 @@ const details = fc.record({ arguments: bytes, result: bytes, error: text, replay
 
 t.test('entries have the same bytes as with the generated codec, and the broker reads them', async () => {
   const entry = new Entry();
-  fc.assert(
+  await fc.assert(
     fc.property(small, text, runs, details, (shard, app, run, more) => {
       const value = Buffer.from(historyEntry(shard, app, run, more));
       const view = { ...runView(shard, app, run), ...more };
@@ -50,7 +50,9 @@ t.test('a payload that is cut inside its trailer keeps only its JSON', async (t)
   const json = JSON.stringify('x'.repeat(8_180));
   const payload = joinPayload(json, '"URL"');
   const more = { arguments: payload, result: payload, error: '', replayOf: null };
-  const { run, resultBytes } = taskd.EndedRun.decode(historyEntry(0, 'shop', fc.sample(runs, 1)[0]!, more));
+  const { run, resultBytes } = taskd.EndedRun.decode(
+    historyEntry(0, 'shop', (await fc.sample(runs, { numRuns: 1 }))[0]!, more),
+  );
   t.same(
     [`${Buffer.from(run!.arguments!)}`, `${Buffer.from(run!.result!)}`, resultBytes],
     [json, json, payload.length],

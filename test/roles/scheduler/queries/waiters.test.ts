@@ -59,12 +59,12 @@ t.test('waiters can be removed, and their number is limited', async (t) => {
   t.equal(results.length, 1);
 });
 
-t.test('every waiter is called once or removed, and the count is right', (t) => {
+t.test('every waiter is called once or removed, and the count is right', async () => {
   const step = fc.record({
     kind: fc.constantFrom('applied', 'decided', 'ended', 'forget', 'reach', 'decide', 'end', 'look'),
     key: fc.nat(6),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const waiters = new Waiters();
       const open = new Map<number, () => void>();
@@ -96,5 +96,4 @@ t.test('every waiter is called once or removed, and the count is right', (t) => 
     }),
     { numRuns: 300 },
   );
-  t.end();
 });

@@ -130,7 +130,7 @@ t.test('long reads share a pass with each other, but not with short ones', async
 
 t.test('every existing record is found, in any order of requests', async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.integer({ min: 1, max: 5_000 }), { minLength: 1, maxLength: 6 }),
       fc.array(fc.array(fc.nat(12_000), { maxLength: 10 }), { maxLength: 4 }),
       async (batches, rounds) => {

@@ -90,7 +90,7 @@ t.test('lists, statistics, cancelling, dead letters and deletion cover all shard
     await Promise.all(range(600).map(() => client.runs.submit('a', { processor: 'noop' })));
     const all = (await client.runs.list('a')).map(({ id }) => id);
     const paged: string[] = [];
-    for (let page = await client.runs.list('a', { limit: 47 }); page.length > 0; ) {
+    for (let page = await client.runs.list('a', { limit: 47 }); page.length > 0;) {
       paged.push(...page.map(({ id }) => id));
       page = await client.runs.list('a', { limit: 47, before: paged.at(-1)! });
     }

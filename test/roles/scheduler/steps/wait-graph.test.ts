@@ -20,7 +20,7 @@ t.test('a run is stuck exactly if all that it reaches is blocked, and its deadlo
       return cycle.every((run, i) => reached.has(run) && run >= cycle[0]! && edges[cycle.at(i - 1)!]!.includes(run));
     });
   });
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 300 }));
+  await t.resolves(fc.assert(property, { numRuns: 300 }));
 });
 
 t.test('a long cycle is searched once for all its runs, and again later', async (t) => {

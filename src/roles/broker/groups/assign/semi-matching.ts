@@ -68,7 +68,7 @@ class Matching {
   /** Moves partitions along cost-reducing paths until there is no such path. */
   balance(): void {
     const members = this.#counts.map((_, member) => member);
-    for (let isBetter = true; isBetter; ) {
+    for (let isBetter = true; isBetter;) {
       isBetter = false;
       members.sort((a, b) => this.#counts[b]! - this.#counts[a]! || a - b);
       // Members to skip, because no cost-reducing path starts from them. Suppose that the search from A visits B and
@@ -119,7 +119,7 @@ class Matching {
 
   /** Moves one partition at each step of the path that the search found. */
   #shift(start: number, end: number): void {
-    for (let to = end; to !== start; ) {
+    for (let to = end; to !== start;) {
       const from = this.#fromMember[to]!;
       const list = this.#owned[from]!.get(this.#fromTopic[to]!)!;
       this.#counts[from] = this.#counts[from]! - 1;

@@ -117,7 +117,7 @@ export class AuditTrail {
     for (const series of [...this.#series.values()]) {
       if (series.appId !== appId || series.isBare) continue;
       const { entries } = series;
-      for (let from = 0; from < entries.length; ) {
+      for (let from = 0; from < entries.length;) {
         const part = entries.slice(from, from + entriesPerBreak);
         const kept = part.filter((entry) => !isChosen(entry));
         const bare = part.filter(isChosen).map((entry) => this.#dropped(series, entry))[0];

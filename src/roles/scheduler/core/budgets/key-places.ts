@@ -70,7 +70,7 @@ export class KeyPlaces {
 
   /** Call this before the leases of a round. */
   endOldClaims(): void {
-    for (let row: number | undefined; (row = this.#claimEnds.takeDue()); ) {
+    for (let row: number | undefined; (row = this.#claimEnds.takeDue());) {
       this.#endClaim(row);
       if (this.#isQueued(row)) this.#state.gates.returnYielded(row);
       if (!this.#decisions.countSkip()) return;

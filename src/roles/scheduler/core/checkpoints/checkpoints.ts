@@ -281,7 +281,7 @@ function* encoding(
 
 function* rawEntriesIn(part: Uint8Array): Generator<RawEntry> {
   const [reader, entry] = [new FieldReader(), new RawEntry(part)];
-  for (reader.begin(entry.part, 0, part.length); reader.hasMore; ) {
+  for (reader.begin(entry.part, 0, part.length); reader.hasMore;) {
     reader.number();
     reader.range(entry);
     if (entry.end > part.length) throw new RangeError('a part of the checkpoint is cut off');

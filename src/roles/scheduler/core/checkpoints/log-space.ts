@@ -203,7 +203,7 @@ export const carryOutline = {
   decode(value: Uint8Array): CarryOutline {
     const outline = { epoch: 0, index: 0, count: 0 };
     const [reader, offsets] = [new FieldReader(), range()];
-    for (reader.begin(value, 0, value.length); reader.hasMore; ) {
+    for (reader.begin(value, 0, value.length); reader.hasMore;) {
       const tag = reader.number();
       if (tag === CarryTag.EPOCH) outline.epoch = reader.number();
       else if (tag === CarryTag.INDEX) outline.index = reader.number();

@@ -25,7 +25,7 @@ export function packNumbers(numbers: Float64Array | readonly number[]): Uint8Arr
   if (scratch.length < bytesMax) view = new DataView((scratch = new Uint8Array(bytesMax)).buffer);
   let at = writeVarint(0, length);
   let last = 0;
-  for (let i = 0; i < length; ) {
+  for (let i = 0; i < length;) {
     const value = values[i++]!;
     const difference = (value - last) | 0;
     if (last + difference !== value || Math.abs(difference) >= differenceMax) {
@@ -74,7 +74,7 @@ export function unpackNumbersInto(bytes: Uint8Array, arrayOf: (length: number) =
   if (length > lengthMax) throw new RangeError('a list of numbers is too long');
   const values = arrayOf(length);
   let last = 0;
-  for (let i = 0; i < length; ) {
+  for (let i = 0; i < length;) {
     const token = varint();
     if (token === 1) {
       if (at + 8 > bytes.length) throw new RangeError('a list of numbers is cut off');

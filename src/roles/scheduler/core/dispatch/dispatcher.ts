@@ -179,7 +179,7 @@ export class Dispatcher {
     let isFound = false;
     for (const queue of app.suspectQueues) {
       const open = this.#open(queue);
-      for (let row = 0; open !== undefined && (row = this.#nextSuspect(open)) !== 0; ) {
+      for (let row = 0; open !== undefined && (row = this.#nextSuspect(open)) !== 0;) {
         isFound = true;
         if (!this.#hasRoom || this.#isFull(open)) break;
         const isNarrowed = avoidance.applies(queue, row) || sessions.takesAny(app);

@@ -181,7 +181,7 @@ export class LowMemory {
     }
     if (monoMs < this.#countMs) return;
     const counting = (this.#counting ??= this.#count());
-    for (let breaks = 0; !counting.next().done; ) if (++breaks === reviewBreaks) return;
+    for (let breaks = 0; !counting.next().done;) if (++breaks === reviewBreaks) return;
     const { runs, journals } = this.#state;
     this.#counting = undefined;
     this.#countMs = monoMs + Math.max(pauseMsMin, journals.size / journalsPerPauseMs, runs.size / runsPerPauseMs);

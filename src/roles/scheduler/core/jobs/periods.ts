@@ -4,7 +4,6 @@
  * weekends, months and changes of the clocks need no rule of their own.
  */
 
-import { groupedBy } from '../../../../base/lists.js';
 import { dayMs } from '../../../../base/typed-numbers.js';
 import type { Schedule } from './job-schedule.js';
 
@@ -45,7 +44,7 @@ export const setsOwnLimit = (withinMs: number, intervalMs: number): boolean => w
 /** Undefined if the schedule has fewer than two fires from `originMs` on. */
 export function cadenceOf(schedule: Schedule, originMs: number): Cadence | undefined {
   const gaps: number[] = [];
-  for (let atMs = schedule.next(originMs - 1); atMs !== undefined && gaps.length < gapsMax; ) {
+  for (let atMs = schedule.next(originMs - 1); atMs !== undefined && gaps.length < gapsMax;) {
     const nextMs = schedule.next(atMs);
     if (nextMs !== undefined) gaps.push(nextMs - atMs);
     atMs = nextMs;
@@ -58,7 +57,7 @@ export function cadenceOf(schedule: Schedule, originMs: number): Cadence | undef
 
 /** Returns the results that are of an earlier period than another one with the same interval. */
 export function outdatedResults<T extends TimedResult>(results: readonly T[], withinMs: number): T[] {
-  const groups = groupedBy(results, ({ cadences }) =>
+  const groups = Map.groupBy(results, ({ cadences }) =>
     results.find((other) => isSameInterval(other.cadences[0]!, cadences[0]!)),
   );
   return [...groups.values()].flatMap((group) => {

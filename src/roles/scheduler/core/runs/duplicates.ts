@@ -41,7 +41,7 @@ export class Duplicates {
   find(offset: number): number | undefined {
     // Most questions are about a new record that is no duplicate.
     let low = this.#size > 0 && this.#offsetAt(this.#size - 1) <= offset ? this.#size : 0;
-    for (let high = this.#size; low < high; ) {
+    for (let high = this.#size; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.#offsetAt(middle) <= offset) low = middle + 1;
       else high = middle;

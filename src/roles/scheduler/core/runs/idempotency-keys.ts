@@ -419,7 +419,7 @@ export function decodeKeys(bytes: Uint8Array): DecodedKeys {
   const [reader, key] = [new FieldReader(), range()];
   const bounds: number[] = [];
   const others: Uint8Array[] = [];
-  for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
+  for (reader.begin(bytes, 0, bytes.length); reader.hasMore;) {
     const start = reader.position;
     const tag = reader.number();
     if (tag === keysTag) {
@@ -441,7 +441,7 @@ function* savedKeys(
   passed: number,
 ): Generator<taskd.SavedIdempotencyKeys.$Properties> {
   const { table, run, untilMs, state } = store;
-  for (let next = head; next !== 0; ) {
+  for (let next = head; next !== 0;) {
     const slots: number[] = [];
     for (; next !== 0 && slots.length < savedKeysMax; next = store.next.get(next)) slots.push(next);
     const states = slots.map((slot) => state.get(slot));

@@ -18,7 +18,7 @@ export interface LabelledPolicy {
 export function labelledPolicy(value: Uint8Array, { start, end }: Range): LabelledPolicy | undefined {
   let hasLabels = false;
   let hasOthers = false;
-  for (reader.begin(value, start, end); reader.hasMore; ) {
+  for (reader.begin(value, start, end); reader.hasMore;) {
     const tag = reader.number();
     if (tag === labelTag) hasLabels = true;
     else hasOthers = true;

@@ -52,7 +52,7 @@ export class RateWindow {
   #firstWithin(perMs: number, nowMs: number): number {
     this.#expire(nowMs);
     let low = this.#first;
-    for (let high = perMs < this.#perMs ? this.#times.length : low; low < high; ) {
+    for (let high = perMs < this.#perMs ? this.#times.length : low; low < high;) {
       const middle = (low + high) >>> 1;
       if (this.#times[middle]! <= nowMs - perMs) low = middle + 1;
       else high = middle;

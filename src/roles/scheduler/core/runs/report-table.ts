@@ -2,14 +2,7 @@
 import type { RunStop } from '../stops/run-stop.js';
 
 export type ReportKind =
-  | 'succeeded'
-  | 'restarted'
-  | 'undone'
-  | 'cancelled'
-  | 'suspended'
-  | 'throttled'
-  | 'abandoned'
-  | 'failed';
+  'succeeded' | 'restarted' | 'undone' | 'cancelled' | 'suspended' | 'throttled' | 'abandoned' | 'failed';
 
 export type ReportAction =
   | 'succeed'

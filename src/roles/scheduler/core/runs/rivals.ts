@@ -22,7 +22,7 @@ const submit = newSubmitFields();
 /** Returns the `RunPolicy.overlap` of a RunSubmit, without decoding the policy. 0 if it has none. */
 export function overlapOf(value: Uint8Array, { policy }: SubmitFields): number {
   let overlap = 0;
-  for (reader.begin(value, policy.start, policy.end); reader.hasMore; ) {
+  for (reader.begin(value, policy.start, policy.end); reader.hasMore;) {
     const tag = reader.number();
     if (tag === overlapTag) overlap = reader.number();
     else reader.skip(tag);

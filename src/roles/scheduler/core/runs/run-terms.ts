@@ -357,7 +357,7 @@ function* savedLabels(
   if (table.size === 0) return;
   const numbers = new Uint32Array(table.slots + 1);
   let count = 0;
-  for (let at = 0; at < rows.length; ) {
+  for (let at = 0; at < rows.length;) {
     const [runs, labels, fresh]: [number[], number[], number[]] = [[], [], []];
     for (; at < rows.length && runs.length < partLabelsMax; at++) {
       if (isBreak(at)) yield;

@@ -55,7 +55,7 @@ export class ThrottleTimers {
   }
 
   decide(): void {
-    for (let due: Throttle | undefined; this.#decisions.room > 0 && (due = this.#ends.takeDue()); ) {
+    for (let due: Throttle | undefined; this.#decisions.room > 0 && (due = this.#ends.takeDue());) {
       const message = { epoch: this.#state.ownership.epoch, version: due.version };
       this.#decisions.add(taskd.RecordType.THROTTLE_ENDED, taskd.ThrottleEnded.encode(message).finish());
     }

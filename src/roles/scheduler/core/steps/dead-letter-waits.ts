@@ -67,7 +67,7 @@ export class DeadLetterWaits {
 
   decide(): void {
     const { journals, logClock, ownership, skipsTime } = this.#state;
-    for (let windDown: WindDown | undefined; this.#decisions.room > 0 && (windDown = this.#timers.takeDue()); ) {
+    for (let windDown: WindDown | undefined; this.#decisions.room > 0 && (windDown = this.#timers.takeDue());) {
       const leftMs = compensationMsMax - this.#state.ageMs(windDown.appendMs);
       if (leftMs > 0 && this.#isAnyBusy(-1, childrenOf(this.#state, journals.rowFor(windDown.caller)))) {
         // A test server stops at each timer when it skips time.

@@ -78,7 +78,7 @@ export interface Outline extends Pick<taskd.SavedJournal, 'run' | 'startedMs' | 
 /** Throws a RangeError if the message is malformed. */
 export function outlineOf(bytes: Uint8Array): Outline {
   const outline: Outline = { run: 0, startedMs: 0, dueMs: 0, summary: 0, hasFormerRuns: false };
-  for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
+  for (reader.begin(bytes, 0, bytes.length); reader.hasMore;) {
     const tag = reader.number();
     if (tag === Tag.RUN) outline.run = reader.number();
     else if (tag === Tag.STARTED_MS) outline.startedMs = reader.number();
@@ -112,14 +112,14 @@ export function addRecordsOf(
 }
 
 function addRecordsIn(bytes: Uint8Array, offsets: { push(offset: number): void }): void {
-  for (reader.begin(bytes, 0, bytes.length); reader.hasMore; ) {
+  for (reader.begin(bytes, 0, bytes.length); reader.hasMore;) {
     const tag = reader.number();
     if (tag === Tag.ENTRIES) {
       reader.range(field);
       const numbers = unpackNumbersInto(bytes.subarray(field.start, field.end), arrayOf);
       for (let i = 0; i < numbers.length / 3; i++) offsets.push(numbers[i]!);
     } else if (tag === Tag.INBOX) {
-      for (enter(bytes); inner.hasMore; ) {
+      for (enter(bytes); inner.hasMore;) {
         const innerTag = inner.number();
         if (innerTag === Tag.SIGNAL_AT) offsets.push(inner.number());
         else inner.skip(innerTag);
@@ -136,7 +136,7 @@ export function eachWaitIn(
   summary: number,
   visit: (wait: WaitTimes) => void,
 ): void {
-  for (reader.begin(bytes, start, end); reader.hasMore; ) {
+  for (reader.begin(bytes, start, end); reader.hasMore;) {
     const tag = reader.number();
     if (tag === Tag.WAITS || tag === Tag.LATE_DELAY) visit(readWait(bytes));
     else if (tag > Tag.WAITS && (summary & Summary.SET_BACK) === 0) return;
@@ -147,7 +147,7 @@ export function eachWaitIn(
 function readWait(bytes: Uint8Array): WaitTimes {
   times.id = times.sinceMs = 0;
   times.dueMs = -1;
-  for (enter(bytes); inner.hasMore; ) {
+  for (enter(bytes); inner.hasMore;) {
     const tag = inner.number();
     if (tag === Tag.WAIT_ID) times.id = inner.number();
     else if (tag === Tag.WAIT_DUE_MS) times.dueMs = inner.number();
@@ -159,7 +159,7 @@ function readWait(bytes: Uint8Array): WaitTimes {
 
 /** `WantedSignal.isAwaitedIn` for a journal's message. */
 export function isAwaitedInPacked(bytes: Uint8Array, { start, end }: Range, wanted: WantedSignal): boolean {
-  for (reader.begin(bytes, start, end); reader.hasMore; ) {
+  for (reader.begin(bytes, start, end); reader.hasMore;) {
     const tag = reader.number();
     if (tag > Tag.WAITS) return false;
     if (tag !== Tag.WAITS) reader.skip(tag);
@@ -174,7 +174,7 @@ function isWanted(bytes: Uint8Array, wanted: WantedSignal): boolean {
   /** Undefined if the wait has no list. */
   let listsName: boolean | undefined;
   let isAbout = wanted.isAbout(bytes, noText);
-  for (enter(bytes); inner.hasMore; ) {
+  for (enter(bytes); inner.hasMore;) {
     const tag = inner.number();
     if (tag === Tag.WAIT_KIND) isForSignal = inner.number() === taskd.StepKind.STEP_KIND_WAIT;
     else if (tag === Tag.WAIT_NAME || tag === Tag.WAIT_NAMES || tag === Tag.WAIT_ABOUT) {

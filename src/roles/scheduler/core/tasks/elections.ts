@@ -178,7 +178,7 @@ export class Elections<Declaration> {
   }
 
   decide(): void {
-    for (let appId: number | undefined; (appId = this.#timers.takeDue()) !== undefined; ) this.review(appId);
+    for (let appId: number | undefined; (appId = this.#timers.takeDue()) !== undefined;) this.review(appId);
     for (const appId of this.#changed) {
       const decides = this.#office.decidesFor(appId);
       if (decides === undefined) this.#owner.timers.lookAgainIn(100);

@@ -94,7 +94,7 @@ export class LimitChanges {
     this.#reviewedFrom = Number.POSITIVE_INFINITY;
     // Newest first, because each run that loses its permit goes to the front of its gate's line.
     const waiting = new NumberList();
-    for (let before = Number.POSITIVE_INFINITY, count = sliceRunsMax; count === sliceRunsMax; ) {
+    for (let before = Number.POSITIVE_INFINITY, count = sliceRunsMax; count === sliceRunsMax;) {
       if (before !== Number.POSITIVE_INFINITY) yield;
       count = 0;
       runs.walkDown(before, (row) => {

@@ -216,7 +216,7 @@ export class Preparations {
     const { decisions } = this.#owner;
     const { open } = backlog;
     for (const run of open.keys()) if (this.#rowOf(run, task) === 0) open.delete(run);
-    for (let run: number | undefined; open.size < openMax && (run = backlog.take()) !== undefined; ) {
+    for (let run: number | undefined; open.size < openMax && (run = backlog.take()) !== undefined;) {
       const row = open.has(run) ? 0 : this.#rowOf(run, task);
       // Labels and keys take memory, so only the runs for which a worker has had room get them now.
       if (row !== 0 && isFull && !runs.hasPlace(row, Place.HELD)) backlog.hasSkipped = true;

@@ -92,7 +92,7 @@ export class TaskSchedules {
   }
 
   decide(): void {
-    for (let appId: number | undefined; (appId = this.#retries.takeDue()) !== undefined; ) {
+    for (let appId: number | undefined; (appId = this.#retries.takeDue()) !== undefined;) {
       this.review(appId, this.#refusals.get(appId)?.keys() ?? []);
       this.#refusals.delete(appId);
     }

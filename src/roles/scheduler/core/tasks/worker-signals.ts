@@ -60,7 +60,7 @@ export class WorkerSignals {
 
   /** Call this before the elections, so that the names of the former declaration are never refused in between. */
   decide(): void {
-    for (let appId: number | undefined; (appId = this.#timers.takeDue()) !== undefined; ) this.review(appId);
+    for (let appId: number | undefined; (appId = this.#timers.takeDue()) !== undefined;) this.review(appId);
     if (this.#state.rules < replayRulesConversations) this.#changed.clear();
     for (const appId of this.#changed) {
       for (const task of this.#state.tasks.ofApp(appId).values()) {

@@ -72,8 +72,8 @@ function canBeEvener(question: AssignQuestion): boolean {
   return false;
 }
 
-t.test('sticky: partition counts differ by at most one, with the fewest moves', (t) => {
-  fc.assert(
+t.test('sticky: partition counts differ by at most one, with the fewest moves', async (t) => {
+  await fc.assert(
     fc.property(alike, (fields) => {
       const question = questionOf(fields);
       const first = assigned(sticky, question);
@@ -85,11 +85,10 @@ t.test('sticky: partition counts differ by at most one, with the fewest moves', 
       return String(assigned(sticky, again)) === String(first);
     }),
   );
-  t.end();
 });
 
-t.test('sticky: the distribution is as even as subscriptions allow', (t) => {
-  fc.assert(
+t.test('sticky: the distribution is as even as subscriptions allow', async () => {
+  await fc.assert(
     fc.property(mixed, (fields) => {
       const question = questionOf(fields);
       const first = assigned(sticky, question);
@@ -98,7 +97,6 @@ t.test('sticky: the distribution is as even as subscriptions allow', (t) => {
       return String(assigned(sticky, again)) === String(first);
     }),
   );
-  t.end();
 });
 
 t.test('sticky: a chain of moves is found where no single move helps', (t) => {
@@ -123,8 +121,8 @@ t.test('sticky: a partition returns to the member that still consumes it', (t) =
   t.end();
 });
 
-t.test('range: members get ranges in the order of their names, and equal topics are split alike', (t) => {
-  fc.assert(
+t.test('range: members get ranges in the order of their names, and equal topics are split alike', async () => {
+  await fc.assert(
     fc.property(mixed, (fields) => {
       const question = questionOf({ ...fields, topics: [...fields.topics, fields.topics[0]!] });
       assigned(range, question);
@@ -142,11 +140,10 @@ t.test('range: members get ranges in the order of their names, and equal topics 
       return true;
     }),
   );
-  t.end();
 });
 
-t.test('least-dispatched: no single move would improve the result, and a balanced distribution is kept', (t) => {
-  fc.assert(
+t.test('least-dispatched: no single move would improve the result, and a balanced distribution is kept', async (t) => {
+  await fc.assert(
     fc.property(alike, (fields) => {
       const question = questionOf(fields);
       const first = assigned(least, question);
@@ -162,7 +159,6 @@ t.test('least-dispatched: no single move would improve the result, and a balance
   const idle = questionOf({ topics: [8], members });
   assigned(least, idle);
   t.same(counts(idle), [4, 4], 'without any load, all members get the same number of partitions');
-  t.end();
 });
 
 t.test('assignors accept groups without members or topics', (t) => {

@@ -69,24 +69,26 @@ function expireGone(world: GroupWorld): void {
     if (!world.members.has(memberId)) world.removeMember(memberId);
 }
 
-t.test('random events: a partition has at most one owner, only owners commit, and the group becomes stable', (t) => {
-  fc.assert(
-    fc.property(fc.integer({ min: 1, max: 1_000_000 }), fc.boolean(), (seed, isRange) => {
-      const random = new SeededRandom(seed);
-      const world = isRange ? new GroupWorld(random, new RangeAssignor()) : new GroupWorld(random);
-      for (const name of topicNames) if (random.below(4) > 0) addTopic(world, name, 1 + random.below(9));
-      const serial = { next: 0 };
-      for (let i = 0; i < 400; i++) step(world, random, serial);
-      while (world.pending > 0) world.replay();
-      expireGone(world);
-      world.settle();
-      t.equal(problemAtRest(world), undefined, `seed ${seed}`);
-      t.equal(world.replayed().describe(), world.shard.describe(), 'a replay of the log gives the same state');
-    }),
-    { numRuns: 60 },
-  );
-  t.end();
-});
+t.test(
+  'random events: a partition has at most one owner, only owners commit, and the group becomes stable',
+  async (t) => {
+    await fc.assert(
+      fc.property(fc.integer({ min: 1, max: 1_000_000 }), fc.boolean(), (seed, isRange) => {
+        const random = new SeededRandom(seed);
+        const world = isRange ? new GroupWorld(random, new RangeAssignor()) : new GroupWorld(random);
+        for (const name of topicNames) if (random.below(4) > 0) addTopic(world, name, 1 + random.below(9));
+        const serial = { next: 0 };
+        for (let i = 0; i < 400; i++) step(world, random, serial);
+        while (world.pending > 0) world.replay();
+        expireGone(world);
+        world.settle();
+        t.equal(problemAtRest(world), undefined, `seed ${seed}`);
+        t.equal(world.replayed().describe(), world.shard.describe(), 'a replay of the log gives the same state');
+      }),
+      { numRuns: 60 },
+    );
+  },
+);
 
 t.test(
   '100 members, 1,000 partitions: a join interrupts no other member and moves as few partitions as possible',
@@ -151,8 +153,8 @@ t.test('messages that a member sent before it rejoined are refused', (t) => {
   t.end();
 });
 
-t.test('replay never throws, whatever bytes a record contains', (t) => {
-  fc.assert(
+t.test('replay never throws, whatever bytes a record contains', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 0, max: 12 }),
       fc.uint8Array({ maxLength: 60 }),
@@ -173,5 +175,4 @@ t.test('replay never throws, whatever bytes a record contains', (t) => {
     ),
     { numRuns: 2_000 },
   );
-  t.end();
 });

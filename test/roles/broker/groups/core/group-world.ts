@@ -298,7 +298,7 @@ export class GroupWorld {
   /** Delivers all messages, releases all revoked partitions and replays all records, until nothing changes. */
   settle(): void {
     let rounds = 0;
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       isBusy = false;
       if (++rounds > 1_000) throw new Error('the group does not become stable');
       while (this.#pending.length > 0) {

@@ -45,7 +45,7 @@ t.test('any list of numbers is unpacked as it was packed', async (t) => {
     fc.double({ noNaN: true }),
   );
   const runs = fc.array(fc.tuple(number, fc.integer({ min: -2, max: 2 }), fc.integer({ min: 1, max: 200 })));
-  fc.assert(
+  await fc.assert(
     fc.property(runs, (each) => {
       const numbers = each.flatMap(([first, step, length]) => Array.from({ length }, (_, i) => first + i * step));
       const unpacked = unpackNumbers(packNumbers(numbers));

@@ -63,7 +63,7 @@ function visitsPerLease(strategy: string, workers: number, load: Load): number {
   // The first pass builds the indexes.
   for (let pass = 0; pass < 2; pass++) {
     visits = leases = 0;
-    for (let run = 0; run < runs; ) {
+    for (let run = 0; run < runs;) {
       disturb?.(h);
       submit(h, burst, () => ({ strategy, tags, key: `k${run++}`, ...policy?.(run, workers) }));
       if (failsOnce) {

@@ -25,7 +25,7 @@ class Shard extends Harness {
     this.#sessions.set(appId, session);
     const submit = encode.submit({ appId, retry: { attemptsMax, delaysMs: [3_600_000] } });
     const first = this.append(Array(count).fill(submit), BatchClass.CLIENT);
-    for (let failed = 0; failed < count; ) {
+    for (let failed = 0; failed < count;) {
       this.settle();
       const dispatches = this.effects.splice(0).filter((effect) => effect.kind === 'dispatch');
       if (dispatches.length === 0) throw new Error('no run was leased');

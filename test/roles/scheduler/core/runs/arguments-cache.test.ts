@@ -4,8 +4,8 @@ import t from '../../../../support/tap.js';
 
 const MIB = 1024 * 1024;
 
-t.test('entries stay until they are released, and released entries take no memory', (t) => {
-  fc.assert(
+t.test('entries stay until they are released, and released entries take no memory', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(60_000), fc.boolean()), { maxLength: 120 }), (steps) => {
       const cache = new ArgumentsCache(64 * MIB);
       const live: { position: number; length: number; mark: number }[] = [];
@@ -26,7 +26,6 @@ t.test('entries stay until they are released, and released entries take no memor
     }),
     { numRuns: 50 },
   );
-  t.end();
 });
 
 t.test('at a steady number of live entries, the cache needs at most two chunks', (t) => {

@@ -23,7 +23,7 @@ function start(endedRunsMax?: number): Harness {
 function search(core: ShardCore, filter: taskd.IRunFilter, pageRuns = 100): number[] {
   const query = { shard: 0, filter: new taskd.RunFilter(filter), appId, mayView: () => true };
   const ids: number[] = [];
-  for (let before: Position | undefined = top; before !== undefined; ) {
+  for (let before: Position | undefined = top; before !== undefined;) {
     const step = core.search.step(query, before, pageRuns);
     ids.push(...step.runs.map(({ run }) => run));
     before = step.next;
