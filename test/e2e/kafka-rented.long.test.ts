@@ -78,6 +78,7 @@ const kafka = await LocalKafka.start({
     [`${listener}.connections.max.reauth.ms`]: '3600000',
     'sasl.oauthbearer.jwks.endpoint.url': `${issuer}/jwks`,
     'sasl.oauthbearer.expected.audience': 'kafka',
+    'sasl.oauthbearer.expected.issuer': issuer,
     'sasl.oauthbearer.clock.skew.seconds': '0',
   },
 });

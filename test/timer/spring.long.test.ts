@@ -91,7 +91,7 @@ const expressions = fc
     time(23),
     field(sometimes(items(1, 31), specialDay), '?'),
     field(items(1, 12, monthNames)),
-    field(sometimes(items(0, 7, weekdayNames), specialWeekday), '?'),
+    field(sometimes(items(0, 7, weekdayNames), specialWeekday), '?').filter((days) => !/(SUN|7)-(SUN|7)/i.test(days)),
   )
   .map((fields) => fields.join(' '));
 
@@ -116,7 +116,6 @@ t.test('random expressions have the next 20 fires of Spring, or both refuse them
 const rows: readonly (readonly [string, string, string, ours: string, theirs?: string])[] = [
   ['0 0 9 1-7 * MON', 'UTC', '2030-01-01', '2030-01-07T09:00 2030-02-04T09:00'],
   ['0 0 0 13 * FRI', 'UTC', '2030-01-01', '2030-09-13T00:00 2030-12-13T00:00'],
-  ['0 0 0 * * SUN-SUN', 'UTC', '2030-01-01', '2030-01-02T00:00 2030-01-03T00:00'],
   ['@weekly', 'UTC', '2030-01-01', '2030-01-06T00:00 2030-01-13T00:00'],
   ...['0 9 * * *', '0 0 9 * * ? 2030', '0 /5 * * * *', '0 0 22-2 * * *', '0 0 0 L-0 * *', '0 0 0 L-2W * *', '0 0 0 * * L'].map(
     (expression) => [expression, 'UTC', '2030-01-01', 'refused'] as const,
@@ -127,6 +126,7 @@ const rows: readonly (readonly [string, string, string, ours: string, theirs?: s
   // The differences, which docs/reference/rules/cron-syntax.md lists.
   ['0 30 2 * * *', 'Europe/Berlin', '2030-03-30T12:00Z', '2030-03-31T01:00 2030-04-01T00:30', '2030-04-01T00:30 2030-04-02T00:30'],
   ['0 30 2 * * *', 'Europe/Berlin', '2030-10-26T12:00Z', '2030-10-27T00:30 2030-10-28T01:30', '2030-10-27T00:30 2030-10-27T01:30'],
+  ['0 0 0 * * SUN-SUN', 'UTC', '2030-01-01', '2030-01-02T00:00 2030-01-03T00:00', '2030-01-06T00:00 2030-01-13T00:00'],
   ['0 */90 * * * *', 'UTC', '2030-01-01', 'refused', '2030-01-01T01:00 2030-01-01T02:00'],
   ['0 0 9 31W * *', 'UTC', '2030-03-01', '2030-03-29T09:00 2030-05-31T09:00', '2030-05-31T09:00 2030-07-31T09:00'],
   ['0 0 9 1W * *', 'UTC', '2034-07-02', '2034-07-03T09:00 2034-08-01T09:00', '2034-08-01T09:00 2034-09-01T09:00'],
