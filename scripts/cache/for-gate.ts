@@ -14,9 +14,7 @@ if (what === 'node') {
   const major = Number.parseInt(await newestVersion('nodejs'), 10);
   process.stdout.write(dirname(await condaProgram('node', 'nodejs', major % 2 === 0 ? '' : `=${major - 1}`)));
 } else if (what === 'linters') {
-  // Django needs a newer Python than Debian may have.
-  const newest = await condaProgram('python', 'python');
-  process.stdout.write(dirname(await withDependencies(newest, ['requirements-lint.txt', 'requirements-django.txt'])));
+  process.stdout.write(dirname(await withDependencies(python, ['requirements-lint.txt', 'requirements-django.txt'])));
 } else if (what === 'shared') {
   await Promise.all([findWeed(), withPackage(python)]);
 } else {

@@ -1,5 +1,5 @@
 /**
- * Generates the reference from the code. It needs Python 3.10 or later.
+ * Generates the reference from the code. It needs Python 3.15 or later.
  *   npm run docs                                     writes docs/reference/, and Python's models
  *   node build/scripts/reference/generate.js FOLDER  writes the pages to another folder
  */

@@ -9,7 +9,6 @@ t.test('pytest with SQLAlchemy', async (t) => {
   const bouncer = await startPgBouncer(postgres);
   t.teardown(() => bouncer.stop());
   await pytest(t, {
-    range: '=3.13',
     requirements: 'requirements-sqlalchemy.txt',
     argv: ['tests/with_sqlalchemy'],
     environment: { PROBE_POSTGRES_PORT: String(postgres.port), PROBE_PGBOUNCER_PORT: String(bouncer.port) },

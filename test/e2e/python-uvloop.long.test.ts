@@ -6,7 +6,6 @@ const files = ['branches', 'deadlocks', 'linger', 'mailbox', 'shared_requests', 
 
 t.test('pytest on uvloop', (t) =>
   pytest(t, {
-    range: '=3.13',
     requirements: 'requirements-uvloop.txt',
     argv: ['--uvloop', '-m', 'not heavy', ...files.map((name) => `tests/test_${name}.py`)],
   }),

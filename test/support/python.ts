@@ -3,7 +3,6 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { condaProgram } from '../../scripts/cache/conda.js';
 import { packageFolder, python, withPackage } from '../../scripts/cache/python.js';
 import { root } from '../../scripts/support/programs.js';
 import { needs } from './needs.js';
@@ -31,19 +30,17 @@ export function runPython(argv: readonly string[], environment: Readonly<Record<
 }
 
 export function needsPython(): void {
-  needs('Python 3.10 or later', 'python3', [python, '-c', 'import ssl, sys; sys.exit(sys.version_info < (3, 10))']);
+  needs('Python 3.15 or later', 'python3', [python, '-c', 'import ssl, sys; sys.exit(sys.version_info < (3, 15))']);
 }
 
-/** Returns the interpreter of a virtual environment in which clients/python is installed. */
-export function installPackage(): Promise<string> {
+/** Returns the interpreter of a virtual environment in which clients/python and `requirements` are installed. */
+export function installPackage(requirements: readonly string[] = []): Promise<string> {
   needsPython();
   needs("Python's module venv", 'python3-venv', [python, '-c', 'import ensurepip']);
-  return withPackage(python);
+  return withPackage(python, requirements);
 }
 
 interface PytestOptions {
-  /** The version of Python, such as `=3.10`. By default, it is the newest that conda-forge has. */
-  readonly range?: string;
   /** A file in clients/python. */
   readonly requirements: string;
   readonly argv: readonly string[];
@@ -51,10 +48,10 @@ interface PytestOptions {
 }
 
 /** Runs pytest on the installed package. Each of its tests is an assertion. */
-export async function pytest(t: Test, { range, requirements, argv, environment }: PytestOptions): Promise<void> {
+export async function pytest(t: Test, { requirements, argv, environment }: PytestOptions): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-pytest-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-  const installed = await withPackage(await condaProgram('python', 'python', range), [requirements]);
+  const installed = await installPackage([requirements]);
   const flags = ['-q', '-rpfE', '--tb=short', '-p', 'no:cacheprovider', '--basetemp', join(folder, 'tmp')];
   const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin`, ...environment };
   const { error, out } = await new Promise<{ error: unknown; out: string }>((resolve) => {

@@ -10,8 +10,7 @@ import { promisify } from 'node:util';
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { openPool, type Pool, startPostgres } from '../../../test/support/postgres.js';
-import { condaProgram } from '../../cache/conda.js';
-import { withPackage } from '../../cache/python.js';
+import { python, withPackage } from '../../cache/python.js';
 import { cleanEnvironment, freePort, root, startTaskd, WatchedProcess } from '../../support/programs.js';
 import { until } from '../../support/until.js';
 
@@ -78,8 +77,8 @@ export class Shops {
   }
 
   static async open(): Promise<Shops> {
-    const python = await withPackage(await condaProgram('python', 'python', '=3.13'), ['requirements-shops.txt']);
-    const shops = new Shops(python, await startPostgres(), [await freePort(), await freePort()]);
+    const installed = await withPackage(python, ['requirements-shops.txt']);
+    const shops = new Shops(installed, await startPostgres(), [await freePort(), await freePort()]);
     try {
       await shops.#server.ready();
       for (const framework of frameworks) {

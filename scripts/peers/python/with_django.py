@@ -5,12 +5,12 @@ from django.conf import settings
 
 settings.configure(
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
-    INSTALLED_APPS=["django_tasks", "taskd.django"],
+    INSTALLED_APPS=["taskd.django"],
     TASKS={"default": {"BACKEND": "taskd.django.backends.TaskdBackend", "OPTIONS": {"app": "django"}}},
 )
 django.setup()
 
-from django_tasks import task
+from django.tasks import task
 
 
 @task()
