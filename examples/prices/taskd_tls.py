@@ -1,4 +1,4 @@
-"""TLS 1.3 with a certificate authority that is trusted by the hash of its public key. Needs Python 3.10 or later."""
+"""TLS 1.3 with a certificate authority that is trusted by the hash of its public key."""
 import hashlib
 import socket
 import ssl
@@ -40,7 +40,7 @@ def trust_cluster(host, port, key_hash, timeout_s):
         asking.verify_mode = ssl.CERT_NONE
         with socket.create_connection((host, port), timeout=timeout_s) as plain:
             with asking.wrap_socket(plain, server_hostname=CLUSTER) as tls:
-                chain = certificates(tls)
+                chain = tls.get_unverified_chain()
         known = [each for each in chain if hashlib.sha256(public_key(each)).hexdigest() == key_hash]
         if not known:
             raise ssl.SSLCertVerificationError(1, f"{host}:{port} belongs to another cluster than the connection string")
@@ -49,13 +49,6 @@ def trust_cluster(host, port, key_hash, timeout_s):
         trusting.load_verify_locations(cadata=known[0])
         authorities[key_hash] = trusting
     return authorities[key_hash]
-
-
-def certificates(tls):
-    """Returns all certificates that the server has sent, as DER. Before Python 3.13, only a private method has them."""
-    if hasattr(tls, "get_unverified_chain"):
-        return tls.get_unverified_chain()
-    return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in tls._sslobj.get_unverified_chain()]
 
 
 def public_key(certificate):

@@ -156,7 +156,7 @@ def declaration(found, public_module):
         foreign = [text for text in map(ast.unparse, node.bases) if not module.find(text.split("[")[0])]
         bases = [base[1] for base in bases_of(found) if base in exported]
         used |= {base[1]: base for base in bases_of(found) if base in exported}
-        bases += ["TypedDict"] if is_dict(found) else [each for each in foreign if not each.startswith("Generic[")]
+        bases += ["TypedDict"] if is_dict(found) else foreign
         details = {"name": name, "doc": doc, "bases": bases, "members": list(members_of(found, used).values())}
     else:
         details = described(module, name, used, doc, nodes, is_member=False)
@@ -166,9 +166,9 @@ def declaration(found, public_module):
 
 
 def has_section(found):
-    """False for a type variable, and for an alias that stands for the class of another package."""
+    """False for an alias that stands for the class of another package."""
     value = getattr(node_of(found), "value", None)
-    return value is None or ast.unparse(value).split("(")[0] not in ("TypeVar", "ParamSpec", "Any")
+    return value is None or ast.unparse(value) != "Any"
 
 
 def id_of(found):

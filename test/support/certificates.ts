@@ -73,7 +73,7 @@ async function issue(
     signingAlgorithm: algorithm,
     notBefore: new Date(Date.now() + from * dayMs),
     notAfter: new Date(Date.now() + to * dayMs),
-    // From 3.13 on, Python refuses a chain without key identifiers.
+    // Python refuses a chain without key identifiers.
     extensions: [
       ...extensions,
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),

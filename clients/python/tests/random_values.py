@@ -2,7 +2,7 @@
 
 import random
 from collections import Counter, OrderedDict, deque
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -10,7 +10,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 _TEXTS = ("", "1", "*", "0,1", "base64", "__proto__", "null", "NaN", "é 调度 🙂\0\n", "2031-01-02", "{}", " \t\r\n")
-_ZONES = (None, timezone.utc, timezone(timedelta(minutes=-90)), ZoneInfo("Europe/Paris"), ZoneInfo("Pacific/Apia"))
+_ZONES = (None, UTC, timezone(timedelta(minutes=-90)), ZoneInfo("Europe/Paris"), ZoneInfo("Pacific/Apia"))
 _FLOATS = (0.0, -0.0, 1.0, 0.1, 1e16, 1e300, 5e-324, float("nan"), float("inf"), float("-inf"))
 
 

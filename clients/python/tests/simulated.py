@@ -6,7 +6,7 @@ import json
 import selectors
 from collections.abc import Awaitable, Callable
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 from unittest.mock import patch
 from uuid import UUID
 
@@ -14,7 +14,6 @@ import taskd
 from taskd._http import AsyncHttp, Request
 from taskd._model import Json, encode
 
-T = TypeVar("T")
 URL = "http://127.0.0.1:1"
 """No request reaches the network."""
 Work = Callable[..., Awaitable[Any]]
@@ -29,7 +28,7 @@ class _SkippingSelector(selectors.SelectSelector):
         return super().select(0)
 
 
-def simulate(work: Awaitable[T]) -> T:
+def simulate[T](work: Awaitable[T]) -> T:
     selector = _SkippingSelector()
     with (
         contextlib.closing(asyncio.SelectorEventLoop(selector)) as loop,
@@ -59,7 +58,7 @@ class FakeServer:
         self._busy_seconds = 0.0
         self.requests: list[tuple[str, float, Json]] = []
 
-    def serve(self, work: Work, *, drain_at: float = 100, batch: Any = None, **options: Any) -> "FakeServer":
+    def serve(self, work: Work, *, drain_at: float = 100, batch: Any = None, **options: Any) -> FakeServer:
         async def processor(ctx: Any, *args: Any) -> Any:
             return await work(ctx, *args)
 
@@ -71,7 +70,7 @@ class FakeServer:
 
         return self.answer(main())
 
-    def answer(self, main: Awaitable[None]) -> "FakeServer":
+    def answer(self, main: Awaitable[None]) -> FakeServer:
         """Each item arrives as a request of its own."""
         with patch.object(AsyncHttp, "send", self._send), patch("taskd._shared_requests._ITEM_BYTES_MAX", 0):
             simulate(main)

@@ -185,7 +185,7 @@ class Flow:
 
     @property
     def _created(self) -> datetime:
-        return datetime.fromisoformat(self._ctx.raw["created"].replace("Z", "+00:00"))
+        return datetime.fromisoformat(self._ctx.raw["created"])
 
     async def _hours(self) -> int:
         now: datetime = await _outcome(self._ctx.now())
@@ -321,7 +321,7 @@ def _fail_if_due(op: Json, calls: int) -> None:
         "NonRetryable": taskd.NonRetryable("no"),
         "RetryAfter": taskd.RetryAfter(3 * HOUR),
         "Throttled": taskd.Throttled(HOUR),
-        "TimeoutError": asyncio.TimeoutError("no"),
+        "TimeoutError": TimeoutError("no"),
         "AbortError": AbortError("no"),
         "TypeError": TypeError("no"),
     }[op.get("error")]

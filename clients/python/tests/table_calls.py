@@ -9,7 +9,7 @@ import json
 import sys
 from collections.abc import AsyncIterator, Iterator
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import Any, get_args
 
 import taskd
 
@@ -37,7 +37,7 @@ def methods_of(owner: object, prefix: str = "") -> Iterator[tuple[str, Any]]:
 def parameters_of(method: Any) -> Iterator[str]:
     for name, parameter in inspect.signature(method).parameters.items():
         if parameter.kind is parameter.VAR_KEYWORD:
-            yield from method.__globals__[parameter.annotation.removeprefix("Unpack[")[:-1]].__annotations__
+            yield from get_args(parameter.annotation)[0].__annotations__
         elif parameter.kind is not parameter.VAR_POSITIONAL:
             yield name
 

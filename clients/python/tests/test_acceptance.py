@@ -4,7 +4,7 @@ import asyncio
 import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from enum import Enum
 from typing import Annotated, Any
 
@@ -17,7 +17,7 @@ from taskd._unvalidated import changed_place, unvalidated
 from taskd._values import converted
 from taskd.testing import Signal, run_processor
 
-AT = datetime(2030, 1, 1, tzinfo=timezone.utc)
+AT = datetime(2030, 1, 1, tzinfo=UTC)
 expired: list[bool] = []
 
 
@@ -88,7 +88,7 @@ def test_a_flow_goes_on_with_the_same_value(register: str, kind: Any, sent: Any)
 
 
 def test_the_time_types_of_pydantic_are_converted() -> None:
-    past = datetime.now(timezone.utc) - timedelta(days=1)
+    past = datetime.now(UTC) - timedelta(days=1)
     assert unvalidated(lambda: converted(Payload(past.isoformat()), pydantic.FutureDatetime)) == past
 
 

@@ -5,7 +5,7 @@ import dataclasses
 import json
 import threading
 from collections.abc import Callable, Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from types import SimpleNamespace
 from typing import Any
@@ -48,7 +48,7 @@ def iso(number: int) -> str:
 
 
 def day(number: int) -> datetime:
-    return datetime(2031, 1, number, tzinfo=timezone.utc)
+    return datetime(2031, 1, number, tzinfo=UTC)
 
 
 def texts(names: str) -> dict[str, Any]:
@@ -117,7 +117,7 @@ def test_an_absent_field_has_its_default(ask: Ask) -> None:
 
 def test_a_time_after_the_year_9999_is_the_latest_datetime(ask: Ask) -> None:
     run = ask(lambda client: client.get("1:2"), {**RUN_JSON, "due": "+010000-01-01T00:00:00.000Z"})
-    assert run.due == datetime.max.replace(tzinfo=timezone.utc)
+    assert run.due == datetime.max.replace(tzinfo=UTC)
 
 
 @pytest.mark.parametrize(

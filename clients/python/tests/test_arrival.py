@@ -66,7 +66,7 @@ class Cart:
     def __post_init__(self) -> None:
         self.label, self.lock, self.items = f"cart {self.id}", threading.Lock(), list[str]()
 
-    def filled(self) -> "Cart":
+    def filled(self) -> Cart:
         self.items.append("book")
         return self
 
@@ -75,7 +75,7 @@ class Size(enum.Enum):
     SMALL = 1
 
 
-class Color(str, enum.Enum):
+class Color(str, enum.Enum):  # noqa: UP042
     RED = "r"
 
 

@@ -202,7 +202,7 @@ def test_too_much_output_fails_only_its_run(client: taskd.Client, worker: taskd.
             for _ in range(count):
                 await ctx.emit("x" * 10_000)
 
-        return await asyncio.gather(*map(emit, contexts, counts), return_exceptions=True)
+        return await asyncio.gather(*map(emit, contexts, counts, strict=False), return_exceptions=True)
 
     first, large, last = map(flood.submit, (1, 2_000, 1))
     with worker:

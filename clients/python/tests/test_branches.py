@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import contextvars
 import importlib
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -37,12 +36,9 @@ async def completed(*branches: Any) -> Any:
 
 
 async def group(*branches: Any) -> None:
-    if sys.version_info < (3, 11):
-        await gather(*branches)
-    else:
-        async with asyncio.TaskGroup() as tasks:
-            for each in branches:
-                tasks.create_task(each)
+    async with asyncio.TaskGroup() as tasks:
+        for each in branches:
+            tasks.create_task(each)
 
 
 async def limited(*branches: Any) -> Any:
@@ -123,15 +119,14 @@ def test_a_heartbeat_is_cancelled_at_once_on_a_loop_with_its_own_factory() -> No
     assert ends == server.times("suspensions")
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="no eager tasks")
 @JOINS
 def test_eager_tasks_are_branches_too(join: Any) -> None:
     async def work(ctx: taskd.AsyncContext) -> None:
         if ctx.run_id == "0:1":
-            asyncio.get_running_loop().set_task_factory(vars(asyncio)["eager_task_factory"])
+            asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
         else:
             factory: Any = asyncio.get_running_loop().get_task_factory()
-            assert factory.__code__ is vars(asyncio)["eager_task_factory"].__code__, "anyio must recognize it"
+            assert factory.__code__ is asyncio.eager_task_factory.__code__, "anyio must recognize it"
             await gather(join(ctx.wait_for("a"), ctx.sleep("b", 99)))
 
     runs = [{"runs": [run(1)]}, {}, {"runs": [run(2)]}]
@@ -557,7 +552,7 @@ def test_the_tasks_of_anyio_are_branches(is_eager: bool) -> None:
                 tasks.start_soon(wait, name)
 
     async def main() -> None:
-        asyncio.get_running_loop().set_task_factory(vars(asyncio).get("eager_task_factory") if is_eager else None)
+        asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory if is_eager else None)
         await arun_processor(work, signals=[Signal("late", 2, after=0.3), Signal("early", 1, after=0.1)])
 
     simulate(main())

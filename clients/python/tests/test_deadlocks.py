@@ -1,7 +1,6 @@
 """A processor that awaits a run which needs the processor's own budget."""
 
 import asyncio
-import sys
 import threading
 from typing import Any
 
@@ -41,11 +40,8 @@ def test_only_a_wait_that_cannot_end_is_reported(client: taskd.Client, server: T
 
     @worker.processor
     async def block(ctx: taskd.AsyncContext) -> Any:
-        if sys.version_info < (3, 11):
-            await asyncio.wait([asyncio.create_task(result("block"))], timeout=600)
-        else:
-            async with asyncio.timeout(600):
-                await asyncio.gather(result("block"))
+        async with asyncio.timeout(600):
+            await asyncio.gather(result("block"))
 
     @worker.processor
     async def direct(ctx: taskd.AsyncContext) -> Any:

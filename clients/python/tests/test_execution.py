@@ -13,11 +13,8 @@ from simulated import FakeServer, execute, raising, run
 import taskd
 
 
-class Group(Exception):
-    """Stands for `ExceptionGroup`, which Python 3.10 lacks."""
-
-    def __init__(self, *exceptions: Exception) -> None:
-        self.exceptions = exceptions
+def group(*errors: Exception) -> Exception:
+    return ExceptionGroup("all", errors)
 
 
 def chain(error: Exception, *causes: Exception) -> Exception:
@@ -52,9 +49,9 @@ def throttle(ms: int, **fields: Any) -> Any:
         (chain(OSError(), OSError(), OSError(), OSError(), taskd.Throttled(1)), throttle(1_000)),
         (chain(taskd.NonRetryable(), taskd.Throttled(1)), {"final": True}),
         (chain(taskd.RetryAfter(2), taskd.Throttled(1)), {"retryAfterMs": 2_000}),
-        (Group(OSError(), taskd.RetryAfter(2)), {"retryAfterMs": 2_000}),
-        (Group(taskd.RetryAfter(2), Group(taskd.Throttled(1))), throttle(1_000)),
-        (Group(taskd.Throttled(1), taskd.NonRetryable()), {"final": True}),
+        (group(OSError(), taskd.RetryAfter(2)), {"retryAfterMs": 2_000}),
+        (group(taskd.RetryAfter(2), group(taskd.Throttled(1))), throttle(1_000)),
+        (group(taskd.Throttled(1), taskd.NonRetryable()), {"final": True}),
     ],
 )
 def test_the_error_decides_about_the_next_attempt(error: BaseException, fields: Any) -> None:
@@ -63,7 +60,7 @@ def test_the_error_decides_about_the_next_attempt(error: BaseException, fields: 
 
 
 def test_a_cancel_hides_no_other_error() -> None:
-    report = execute(raising(Group(taskd.Cancelled(), KeyError())), {"isCancelled": True}).report
+    report = execute(raising(group(taskd.Cancelled(), KeyError())), {"isCancelled": True}).report
     assert report["errorFields"]["name"] == "KeyError"
 
 
@@ -77,7 +74,7 @@ def test_a_cancel_hides_no_other_error() -> None:
         (taskd.RetryAfter(timedelta(days=1)), "RetryAfter: retry after 1 day, 0:00:00", 86_400_000),
         (taskd.InvalidRequest("bad"), "InvalidRequest: bad", None),
         (taskd.NonRetryable("no"), "no", None),
-        (Group(OSError(), taskd.RetryAfter(7)), "Group: (OSError(), RetryAfter(7, ''))", 7_000),
+        (group(OSError(), taskd.RetryAfter(7)), "ExceptionGroup: all (2 sub-exceptions)", 7_000),
     ],
 )
 def test_the_error_decides_about_the_next_try(error: Exception, text: str, delay_ms: int | None) -> None:

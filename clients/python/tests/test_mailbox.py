@@ -6,7 +6,7 @@ import re
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -146,7 +146,7 @@ def test_the_worker_checks_signals_too(client: taskd.Client, worker: taskd.Worke
         with pytest.raises(taskd.InvalidRequest, match="has no signal 'other'"):
             ctx.wait_for(["count", "other"])
         ctx.sleep("again", 0.01)
-        return [ctx.wait_for("count", until=datetime.now(timezone.utc) + timedelta(hours=1))]
+        return [ctx.wait_for("count", until=datetime.now(UTC) + timedelta(hours=1))]
 
     run_id = flow.submit()
     for value in ("seven", 7):
@@ -166,7 +166,7 @@ def test_a_list_that_has_lost_a_race_is_taken_over(client: taskd.Client, worker:
             await ctx.wait_for("a")
         await ctx.set_status("again")
         message = await ctx.wait_for(["b", "a"])
-        return [message.name, message.value, abs(message.sent - datetime.now(timezone.utc)) < timedelta(minutes=5)]
+        return [message.name, message.value, abs(message.sent - datetime.now(UTC)) < timedelta(minutes=5)]
 
     with worker:
         run_id = flow.submit()

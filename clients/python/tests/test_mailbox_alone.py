@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 from unittest.mock import patch
 
@@ -54,13 +54,12 @@ def test_the_loser_of_as_completed_is_unread() -> None:
     assert [each.name for each in got] == ["a"]
 
 
-@pytest.mark.skipif(not hasattr(asyncio, "eager_task_factory"), reason="needs Python 3.12")
 def test_a_race_with_eager_tasks() -> None:
     async def flow(ctx: taskd.AsyncContext) -> Any:
         return await next(asyncio.as_completed([asyncio.create_task(ctx.wait_for(name)) for name in "ab"]))
 
     async def main() -> Any:
-        asyncio.get_running_loop().set_task_factory(vars(asyncio)["eager_task_factory"])
+        asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory)
         return await arun_processor(flow, signals=[Signal("b", 1), Signal("a", 2)], unread_signals=got)
 
     got: list[Signal] = []
@@ -85,7 +84,7 @@ def test_statuses_that_are_not_awaited_keep_their_order() -> None:
         (lambda ctx: ctx.wait_for([]), "a list of 0 names"),
         (lambda ctx: ctx.wait_for({"a"}), "give a name, or a list"),
         (lambda ctx: ctx.wait_for(["a", 1]), "the name of a signal is 1"),
-        (lambda ctx: ctx.wait_for("a", timeout=1, until=datetime.now(timezone.utc)), "both timeout and until"),
+        (lambda ctx: ctx.wait_for("a", timeout=1, until=datetime.now(UTC)), "both timeout and until"),
         (lambda ctx: ctx.wait_for("a", until=5), "use timeout for a duration"),
         (lambda ctx: ctx.wait_for("a", until=datetime.now()), "until has no time zone"),
         (lambda ctx: ctx.step("s", lambda _: ctx.wait_for(["a"])), "in the function of a step"),

@@ -2,7 +2,7 @@
 
 import itertools
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from conftest import Taskd
@@ -20,7 +20,7 @@ SAMPLES: dict[str, list[Any]] = {
     "ordered": [1, True, False],
     "overlap": ["allow", "skip", "cancel-previous"],
     "rate": [(1, 60)],
-    "run_at": [7, datetime.now(timezone.utc), "2030-01-01T00:00:00Z"],
+    "run_at": [7, datetime.now(UTC), "2030-01-01T00:00:00Z"],
     "attempts_max": ["3", 1.5, 2.0, True],
     "attemps_max": [3],
     "uses": [["a"], {"a": 1}],
@@ -39,7 +39,7 @@ def test_the_limits_are_those_of_the_server(server: Taskd) -> None:
     samples = [(option, each) for option, values in SAMPLES.items() for each in values]
     samples += [("labels", dict.fromkeys("abcdefghi"[:count], "x")) for count in (8, 9)]
     samples += [(option, "x" * size) for option, most in TEXT_BYTES_MAX.items() for size in (most, most + 1)]
-    samples += [("run_at", datetime.now(timezone.utc) + timedelta(days)) for days in (3_659, 3_661)]
+    samples += [("run_at", datetime.now(UTC) + timedelta(days)) for days in (3_659, 3_661)]
     for option, (least, most) in RANGES.items():
         is_duration = option in (*DURATIONS, "idempotency_for")
         samples += [(option, each / 1000 if is_duration else each) for each in (least - 1, least, most, most + 1)]

@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import subprocess
 from collections.abc import Callable, Iterator
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 from uuid import uuid4
 
@@ -86,7 +86,7 @@ def test_jobs(paged: Paged, client: taskd.Client, app: str, count: int) -> None:
 def test_search(paged: Paged, client: taskd.Client, app: str, count: int) -> None:
     labels = {"tenant": uuid4(), "odd": "a=b&c +é"}
     ids = submit_among_others(client, app, count, labels)
-    runs = paged("search", labels=labels, states=["READY"], since=datetime(2020, 1, 1, tzinfo=timezone.utc))
+    runs = paged("search", labels=labels, states=["READY"], since=datetime(2020, 1, 1, tzinfo=UTC))
     assert [(run.arguments, run.id) for run in reversed(runs)] == list(enumerate(ids))
     rest = paged("search", app=app, labels=labels, after=runs[0].cursor)
     assert [run.id for run in reversed(rest)] == ids[:-1]

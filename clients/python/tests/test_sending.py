@@ -5,7 +5,7 @@ import re
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Annotated, Any, Generic, Literal, TypedDict, TypeVar
 from uuid import UUID, uuid4
@@ -25,7 +25,7 @@ from taskd.testing import Signal, run_processor
 pytestmark = pytest.mark.usefixtures("replays")
 
 T = TypeVar("T")
-NOON = datetime(2031, 1, 2, 12, tzinfo=timezone.utc)
+NOON = datetime(2031, 1, 2, 12, tzinfo=UTC)
 numbers = itertools.count()
 
 
@@ -64,7 +64,7 @@ class Numbered(BaseModel):
     number: int | None = None
 
     @pydantic.model_validator(mode="after")
-    def count(self) -> "Numbered":
+    def count(self) -> Numbered:
         if self.number is None:
             vars(self)["number"] = next(numbers)
         return self
@@ -409,7 +409,7 @@ class Encoded(BaseModel, ser_json_bytes="base64", val_json_bytes="base64"):
     data: bytes
 
 
-class Box(BaseModel, Generic[T]):
+class Box(BaseModel, Generic[T]):  # noqa: UP046
     item: T
 
 

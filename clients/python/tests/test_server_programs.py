@@ -1,7 +1,5 @@
 """Which server and which Node.js the commands and the test server use. The files here only stand in for them."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

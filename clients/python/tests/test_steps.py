@@ -1,4 +1,4 @@
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -20,7 +20,7 @@ def test_steps_outlast_retries_and_waits(client: taskd.Client, worker: taskd.Wor
     def flow(ctx: taskd.Context) -> Any:
         charged = ctx.step("charge", charge)
         ctx.sleep("nap", 0.01)
-        ctx.sleep("until", datetime.now(timezone.utc))
+        ctx.sleep("until", datetime.now(UTC))
         with pytest.raises(taskd.WaitTimeout):
             ctx.wait_for("never", timeout=0.01)
         return [charged, ctx.call("child", "double", ctx.wait_for("number")), ctx.attempt]

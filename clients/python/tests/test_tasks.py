@@ -7,7 +7,7 @@ import pickle
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any, Literal
 from unittest.mock import patch
@@ -129,7 +129,7 @@ def test_settings_of_a_submit_and_of_a_job() -> None:
     ann = {**run, "arguments": {"to": "ann"}, "labels": {"to": "ann", "tenant": "own"}, "idempotencyKey": "send:ann"}
     assert sent_by(lambda client: task.submit("ann")) == {**ann, "delayMs": 5_000}
     assert "idempotencyKey" not in sent_by(lambda client: task.submit("anyone"))
-    time, more = datetime(2030, 1, 1, tzinfo=timezone.utc), task.options(labels={"a": "b"}, uses={"gpu": 2})
+    time, more = datetime(2030, 1, 1, tzinfo=UTC), task.options(labels={"a": "b"}, uses={"gpu": 2})
     assert sent_by(lambda client: client.submit(more, {"to": "ann"}, run_at=time, key="k", uses={"smtp": 3})) == {
         **ann,
         **{"key": "k", "runAt": "2030-01-01T00:00:00.000+00:00", "uses": {"smtp": 3, "gpu": 2}},

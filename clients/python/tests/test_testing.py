@@ -8,7 +8,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -203,7 +203,7 @@ def test_afterwards():
     [
         (lambda ctx: ctx.sleep("a", timedelta(hours=2)), 2),
         (lambda ctx: [ctx.sleep(name, 3_600) for name in "abc"], 3),
-        (lambda ctx: ctx.sleep("a", datetime.now(timezone.utc) + timedelta(hours=2)), 2),
+        (lambda ctx: ctx.sleep("a", datetime.now(UTC) + timedelta(hours=2)), 2),
         (lambda ctx: [ctx.sleep("a", 7_200), ctx.wait_for("early")], 2),
         (lambda ctx: ctx.wait_for("early", timeout=3_600), 1),
         (lambda ctx: ctx.wait_for("never", timeout=7_200), 2),

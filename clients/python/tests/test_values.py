@@ -10,7 +10,7 @@ import re
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from datetime import date, datetime, time, timezone
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Generic, Literal, NamedTuple, NewType, TypedDict, TypeVar
@@ -52,7 +52,7 @@ class DatedLine(Line):
 
 
 @dataclass
-class Page(Generic[T]):
+class Page(Generic[T]):  # noqa: UP046
     items: list[T]
 
 
@@ -136,7 +136,7 @@ def test_plain_annotations_change_and_refuse_nothing(annotation: Any) -> None:
 
 
 def test_the_json_of_earlier_releases_is_kept() -> None:
-    value = [Page([PRICE]), datetime(2031, 1, 2, tzinfo=timezone.utc), {1: (1.0,), None: "ä"}]
+    value = [Page([PRICE]), datetime(2031, 1, 2, tzinfo=UTC), {1: (1.0,), None: "ä"}]
     assert json_text(pack(value).json) == '[{"items":["1.20"]},"2031-01-02T00:00:00Z",{"1":[1.0],"null":"ä"}]'
 
 
@@ -199,7 +199,7 @@ def test_arguments_are_bound(caplog: pytest.LogCaptureFixture) -> None:
 def test_a_decorator_may_make_the_annotation_true() -> None:
     def visit(ctx: taskd.Context, server: Taskd | None, at: datetime) -> None: ...
 
-    given = {"server": 7, "at": datetime(2031, 1, 2, tzinfo=timezone.utc)}
+    given = {"server": 7, "at": datetime(2031, 1, 2, tzinfo=UTC)}
     assert idle.processor(functools.wraps(visit)(lambda *_: None)).bind(to_json(given)) == ((), given)
 
 

@@ -80,11 +80,9 @@ def test_a_wrapped_coroutine_with_values_that_are_not_json(
     assert seen[0] == seen[-1] == result == values
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs exception groups")
 def test_exception_groups(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     def group(*errors: Exception) -> None:
-        if sys.version_info >= (3, 11):
-            raise ExceptionGroup("outer", [ExceptionGroup("inner", errors)])  # noqa: F821
+        raise ExceptionGroup("outer", [ExceptionGroup("inner", errors)])
 
     @worker.processor
     def fail(ctx: taskd.Context) -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -18,7 +18,7 @@ from taskd.testing import Signal, arun_batch, run_processor
 from taskd.testing._memory import MemoryRun
 
 NOWHERE = "no server"
-NOON = datetime(2031, 4, 5, 12, tzinfo=timezone.utc)
+NOON = datetime(2031, 4, 5, 12, tzinfo=UTC)
 DEFAULTS: Any = {"priority": 3, "timeout": 1.5, "labels": {"team": "shop"}}
 CHANGES: Any = {"priority": 4, "delay": 60, "labels": {"tenant": "acme"}}
 MERGED = {"priority": 4, "timeoutMs": 1_500, "delayMs": 60_000, "labels": {"team": "shop", "tenant": "acme"}}
@@ -186,11 +186,11 @@ def test_an_error_sets_the_delay_of_its_run(
         until(lambda: (stats := server.get(f"/apps/{app}"))["failedAttemptsTotal"] or "throttledTotal" in stats)
     throttles = server.get(f"/apps/{app}").get("throttles")
     due = (
-        datetime.fromtimestamp(throttles[0]["untilMs"] / 1000, timezone.utc)
+        datetime.fromtimestamp(throttles[0]["untilMs"] / 1000, UTC)
         if throttles
         else time_of(client.get(run_id).raw["due"])
     )
-    assert due and round((due - datetime.now(timezone.utc)) / timedelta(hours=1)) == 48
+    assert due and round((due - datetime.now(UTC)) / timedelta(hours=1)) == 48
 
 
 @pytest.mark.parametrize(("plain_json", "kind"), [(False, "Decimal"), (True, "str")])

@@ -1,9 +1,7 @@
 """Checked by mypy, never executed. With `--strict`, mypy fails if a line with `type: ignore` has no such error."""
 
 from decimal import Decimal
-from typing import Any
-
-from typing_extensions import assert_type
+from typing import Any, assert_type
 
 import taskd
 
@@ -82,3 +80,8 @@ async def use_signals(client: taskd.Client, async_client: taskd.AsyncClient) -> 
     client.ask(taskd.RunKey("shop", "ann"), "add", 1, timeout=5)
     await cart.aask({"user": "ann"}, "add", 1, returns=int)
     client.signal(cart, {"user": "ann"}, "add", submit={"processor": "cart"})  # type: ignore[call-overload]
+
+
+def widened(task: taskd.Task[[int], bool]) -> tuple[taskd.Task[[int], int], taskd.Processor[[int], int]]:
+    """The type of the result is covariant."""
+    return task, task

@@ -24,7 +24,7 @@ export function detailsInPython(name: unknown, part: EditedPart, details: Detail
 
 const decimal = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d{1,17})?|inf(?:inity)?|s?nan\d*)$/i;
 const uuid = /^[\da-f]{8}(?:-?[\da-f]{4}){4}[\da-f]{8}$/i;
-/** As Python 3.10 reads it. */
+/** The usual forms among those that Python's `fromisoformat` reads. */
 const time =
   /^(?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d{3}|\.\d{6})?)?(Z|[+-](?:[01]\d|2[0-3]):[0-5]\d(?::[0-5]\d)?)?$/;
 const duration =

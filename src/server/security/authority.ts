@@ -101,7 +101,7 @@ export async function issueCertificate(
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.ExtendedKeyUsageExtension([serverUsage], true),
-      // Strict verifiers, such as Python 3.13, demand key identifiers.
+      // Strict verifiers, such as Python's, demand key identifiers.
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
       ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
     ],

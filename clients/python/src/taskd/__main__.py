@@ -1,7 +1,5 @@
 """The commands of `python -m taskd`."""
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import sys

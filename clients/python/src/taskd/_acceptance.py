@@ -4,18 +4,14 @@ The server keeps which of them the validators have *accepted* and left unchanged
 refuse such a value, the flow goes on with it. See `Accepted` in proto/scheduler-records.proto.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from ._errors import InvalidRequest
 from ._lease import STORING, Lease, logger
 from ._model import Json
 from ._unvalidated import changed_place, unvalidated
-
-T = TypeVar("T")
 
 _CARRYING = STORING | {"starts", "suspensions", "reports"}
 _CANNOT_GO_ON = (
@@ -34,7 +30,7 @@ class Acceptance:
         self._lease = lease
         self._waits: list[str] = []
 
-    def arguments(self, convert: Callable[[], T]) -> T:
+    def arguments[T](self, convert: Callable[[], T]) -> T:
         """A later call replaces an earlier one, as when Django converts what its processor has got as plain JSON."""
         run, self._arguments, self._has_arguments = self._lease.run, None, False
         if run.get("hasAcceptedArguments"):
@@ -50,7 +46,7 @@ class Acceptance:
             self._compare_arguments()
         return converted
 
-    def signal(self, wait: Json, convert: Callable[[], T]) -> T:
+    def signal[T](self, wait: Json, convert: Callable[[], T]) -> T:
         if wait.get("isAccepted"):
             return self._again(convert)
         converted = convert()
@@ -85,7 +81,7 @@ class Acceptance:
             return False
         return False
 
-    def _again(self, convert: Callable[[], T]) -> T:
+    def _again[T](self, convert: Callable[[], T]) -> T:
         try:
             return convert()
         except InvalidRequest as refusal:

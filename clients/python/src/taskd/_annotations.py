@@ -1,27 +1,19 @@
 """Evaluates annotations, including those that are text or use names that only a type checker imports."""
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import functools
 import inspect
 import logging
 import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Mapping
 from types import SimpleNamespace
 from typing import Any, get_type_hints
 
-if sys.version_info >= (3, 14):
-    from annotationlib import Format
 
-    def signature_of(function: Callable[..., Any]) -> inspect.Signature:
-        return inspect.signature(function, annotation_format=Format.FORWARDREF)
-
-    def _written(owner: type) -> dict[str, Any]:
-        return inspect.get_annotations(owner, format=Format.FORWARDREF)
-else:
-    signature_of, _written = inspect.signature, inspect.get_annotations
+def signature_of(function: Callable[..., Any]) -> inspect.Signature:
+    return inspect.signature(function, annotation_format=Format.FORWARDREF)
 
 
 def locals_around(function: Callable[..., Any]) -> dict[str, Any]:
@@ -37,7 +29,7 @@ def locals_around(function: Callable[..., Any]) -> dict[str, Any]:
 def result_type(function: Callable[..., Any], names: Mapping[str, Any] | None = None) -> Any:
     try:
         written = function if isinstance(function, type) else signature_of(function).return_annotation
-    except (TypeError, ValueError):  # Some built-in functions have no signature.
+    except TypeError, ValueError:  # Some built-in functions have no signature.
         return Any
     return evaluated(written, function, locals_around(function) if names is None else names)
 
@@ -47,7 +39,8 @@ def field_types(owner: type, names: Mapping[str, Any]) -> dict[str, Any]:
     for base in reversed(owner.__mro__):
         nested = {name: each for name, each in vars(base).items() if isinstance(each, type)}
         known = {**names, base.__name__: base, **nested}
-        types.update({name: evaluated(each, base, known) for name, each in _written(base).items()})
+        written = get_annotations(base, format=Format.FORWARDREF)
+        types.update({name: evaluated(each, base, known) for name, each in written.items()})
     return types
 
 

@@ -1,8 +1,6 @@
 # Don't edit this file: "npm run docs" generates it from src/model/answers/.
 """The server's answers, and the filter of runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime, timedelta

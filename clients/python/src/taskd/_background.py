@@ -1,12 +1,10 @@
 """Runs a worker for the length of a `with` or `async with` block, and logs what its start is waiting for."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._lease import logger
 from ._threads import DaemonExecutor, start_daemon
@@ -14,11 +12,10 @@ from ._threads import DaemonExecutor, start_daemon
 _FIRST_NOTICE_SECONDS = 5
 _NEXT_NOTICE_SECONDS = 60
 
-W = TypeVar("W")
 Work = Callable[[], Coroutine[Any, Any, None]]
 
 
-class Block(Generic[W]):
+class Block[W]:
     """Calls `serve` in a thread for `with`, and on the current event loop for `async with`.
 
     The block begins when `entered` is done, or when `serve` has ended. Its end calls `drain`, and waits for `serve`.

@@ -1,7 +1,5 @@
 """The runs that a batch processor gets in one call."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -6,12 +6,9 @@
 - Otherwise it is *at work*. That is also the answer in a doubt, because it costs time but loses nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect
-import sys
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cached_property
 from typing import Any, Literal
@@ -20,11 +17,9 @@ from ._branch_tasks import Followed, Task
 
 State = Literal["joins", "queued", "at work"]
 
-GROUP_END = {vars(asyncio)["TaskGroup"].__aexit__.__code__} if sys.version_info >= (3, 11) else set()
+GROUP_END = asyncio.TaskGroup.__aexit__.__code__
 _WAIT, _TIME_LIMIT, _GET = (each.__code__ for each in (asyncio.wait, asyncio.wait_for, asyncio.Queue.get))
 MAY_TIME_OUT = {_WAIT, _TIME_LIMIT, _GET}
-_JOINS = GROUP_END | ({_TIME_LIMIT} if sys.version_info < (3, 12) else set())
-"""Later, `wait_for` makes no task."""
 _GATES = {asyncio.Lock.acquire.__code__, asyncio.Semaphore.acquire.__code__}
 _FOR_CONSUMERS = {asyncio.Queue.put.__code__, asyncio.Queue.join.__code__}
 
@@ -63,7 +58,7 @@ class _Moment:
         elif innermost is _GET:  # `as_completed` awaits a queue.
             joins = calls[-2:][0].co_filename == _WAIT.co_filename and all(map(self._are_own, self._completions))
         else:
-            joins = (is_parent and (_is_gather(awaited) or not _JOINS.isdisjoint(calls))) or awaited in self._joined
+            joins = (is_parent and (_is_gather(awaited) or GROUP_END in calls)) or awaited in self._joined
         return "joins" if joins else "at work"
 
     def _are_own(self, futures: Collection[asyncio.Future[Any]]) -> bool:

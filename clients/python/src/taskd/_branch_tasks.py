@@ -1,11 +1,8 @@
 """Follows the asyncio tasks of a flow, through the public interfaces of tasks, coroutines and the loop's factory."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect
-import sys
 from collections.abc import Callable, Coroutine, Generator, Iterator
 from types import CodeType
 from typing import Any
@@ -35,8 +32,7 @@ class Followed(Coroutine[Any, Any, Any]):
         if self._task is None:
             self._task = task
             task.add_done_callback, task.remove_done_callback = self._add_callback, self._remove_callback
-            if sys.version_info >= (3, 11):
-                task.cancelling = self._cancelling
+            task.cancelling = self._cancelling
 
     def unwatch(self) -> None:
         """Without this, the task would be in a cycle of references."""
@@ -141,12 +137,10 @@ class TaskFactory:
     def __init__(self, loop: asyncio.AbstractEventLoop, adopt: Adopt) -> None:
         self._loop, self._adopt, self._users = loop, adopt, 0
         self._earlier: Any = loop.get_task_factory()
-        self._is_eager = False
         self._own: Any = lambda loop, coroutine, /, **options: self._construct(coroutine, loop=loop, **options)
-        if sys.version_info >= (3, 12):
-            self._is_eager = getattr(self._earlier, "__code__", None) is asyncio.eager_task_factory.__code__
-            if self._is_eager:  # anyio's tasks fail unless it recognizes an eager factory.
-                self._own = asyncio.create_eager_task_factory(self._construct)
+        self._is_eager = getattr(self._earlier, "__code__", None) is asyncio.eager_task_factory.__code__
+        if self._is_eager:  # anyio's tasks fail unless it recognizes an eager factory.
+            self._own = asyncio.create_eager_task_factory(self._construct)
         vars(self._own)["taskd_factory"] = self
         loop.set_task_factory(self._own)
 

@@ -1,20 +1,15 @@
 """The *branches* of an `async` processor: its own task, and the tasks that it creates outside steps."""
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Callable, Collection, Coroutine
 from contextvars import Context, ContextVar
 from functools import partial
 from types import CodeType
-from typing import Any, TypeVar
+from typing import Any
 
 from ._branch_states import GROUP_END, MAY_TIME_OUT, State, states_of
 from ._branch_tasks import Create, Followed, Gate, Task, TaskFactory, WatchedTask
-
-F = TypeVar("F", bound=Callable[..., Any])
-T = TypeVar("T")
 
 _HOPS_MAX = 6
 """An outcome reaches the next branch within this many turns of the loop: one for each `gather` or `shield` between."""
@@ -25,7 +20,7 @@ branches_here: ContextVar[Branches | None] = ContextVar("taskd branches", defaul
 _watched: set[CodeType] = set()
 
 
-def watched(function: F) -> F:
+def watched[F: Callable[..., Any]](function: F) -> F:
     """A branch that consists only of a call of this `async` function is always a `WatchedTask`."""
     _watched.add(function.__code__)
     return function
@@ -138,9 +133,9 @@ class Branches:
         if self.root is not None and (task := asyncio.current_task()):
             self._cancelled.add(task)
 
-    async def despite_groups(self, work: Coroutine[Any, Any, T]) -> T:
+    async def despite_groups[T](self, work: Coroutine[Any, Any, T]) -> T:
         """If a `TaskGroup` cancels the current branch because another has got the run's cancel, `work` ends first."""
-        if not (self._cancelled and GROUP_END):
+        if not self._cancelled:
             return await work
         own: Any = asyncio.current_task()
         task, is_aborted = asyncio.create_task(work), False
@@ -163,7 +158,7 @@ class Branches:
     def _may_abort(self) -> bool:
         """True if a branch has failed, or has left the block of a group after it has got the cancel."""
         blocks = (self.tasks[each].calls() for each in self._cancelled if each in self.tasks)
-        return bool(self._cancelled and self._failed_below) or any(map(GROUP_END.intersection, blocks))
+        return bool(self._cancelled and self._failed_below) or any(GROUP_END in each for each in blocks)
 
     def _settle(self, settling: asyncio.Future[None], hops: int, turns: int) -> None:
         hops = _HOPS_MAX if self._has_moved else hops - 1

@@ -1,6 +1,6 @@
 """`client.budgets`: named limits that runs share."""
 
-from __future__ import annotations
+from __future__ import annotations  # Otherwise `list[…]` in a class would mean its method `list`.
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from types import EllipsisType

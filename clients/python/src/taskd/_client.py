@@ -1,13 +1,11 @@
 """The client for plain code, and its twin for `async` code."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time
 from collections.abc import AsyncIterator, Coroutine, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import Any, Self, Unpack, cast, overload
 from urllib.parse import quote
 from weakref import WeakValueDictionary
 
@@ -60,11 +58,6 @@ from ._submissions import ManySubmissions, Submission, body_of, submitted_id
 from ._submittable import Submittable
 from ._task_info import get_task, list_tasks
 from ._watch import WatchStart, watch
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
-
-T = TypeVar("T")
 
 
 class Client:
@@ -128,7 +121,7 @@ class Client:
         return submitted_id(app, self._send(_submit(app, run)))
 
     @overload
-    def run(
+    def run[T](
         self,
         task: Submittable[Coroutine[Any, Any, T]],
         arguments: Any = None,
@@ -137,7 +130,7 @@ class Client:
         **options: Unpack[RunOptions],
     ) -> T: ...
     @overload
-    def run(
+    def run[T](
         self,
         task: Submittable[T],
         arguments: Any = None,
@@ -490,7 +483,7 @@ class Client:
     def _send(self, request: Request) -> Any:
         return self._http.send(request, self._retry_for)
 
-    def _perform(self, steps: Generator[Request, Any, T]) -> T:
+    def _perform[T](self, steps: Generator[Request, Any, T]) -> T:
         try:
             request = next(steps)
             while True:
@@ -556,7 +549,7 @@ class AsyncClient:
             return submitted_id(app, await self._send(request))
 
     @overload
-    async def run(
+    async def run[T](
         self,
         task: Submittable[Coroutine[Any, Any, T]],
         arguments: Any = None,
@@ -565,7 +558,7 @@ class AsyncClient:
         **options: Unpack[RunOptions],
     ) -> T: ...
     @overload
-    async def run(
+    async def run[T](
         self,
         task: Submittable[T],
         arguments: Any = None,
@@ -845,7 +838,7 @@ class AsyncClient:
     async def _send(self, request: Request) -> Any:
         return await self._http.send(request, self._retry_for, self._lanes)
 
-    async def _perform(self, steps: Generator[Request, Any, T]) -> T:
+    async def _perform[T](self, steps: Generator[Request, Any, T]) -> T:
         try:
             request = next(steps)
             while True:

@@ -1,7 +1,5 @@
 """HTTP/1.1 and TLS on one connection. `_transport.py` does the sending and receiving, and llhttp the parsing."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl
@@ -15,7 +13,7 @@ from ._endpoint import Endpoint
 
 CHUNK_BYTES = 64 * 1024
 
-Transfers: TypeAlias = Generator[bytes | None, bytes | None, None]
+Transfers: TypeAlias = Generator[bytes | None, bytes | None]
 """Yields bytes to send them, or None to receive some. Empty bytes are received when the server has closed."""
 
 
@@ -103,7 +101,7 @@ class Connection:
         """For a socket that doesn't block. Returns what it has not sent."""
         try:
             return data[self.socket.send(data) :]
-        except (BlockingIOError, ConnectionError):
+        except BlockingIOError, ConnectionError:
             return data
 
     def is_usable(self) -> bool:

@@ -1,7 +1,5 @@
 """What a processor gets as its first argument."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect
@@ -11,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, S
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, cast, get_args, get_origin, overload
+from typing import Any, NoReturn, Unpack, cast, get_args, get_origin, overload
 
 from ._annotations import result_type
 from ._branches import watched
@@ -38,11 +36,6 @@ from ._times import time_of
 from ._turns import Ask
 from ._undo import Undo, UndoFunction, declared_undo
 from ._values import UnknownClass, converted
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
-T = TypeVar("T")
 
 _WAIT_NAMES_MAX = 100
 
@@ -503,7 +496,7 @@ class Context(_BaseContext):
 
         self._on_loop(store())
 
-    def _on_loop(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def _on_loop[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         if (self._lease.batch or self._lease).is_abandoned:
             coroutine.close()
         else:
@@ -729,8 +722,9 @@ def _cancellable(part: OpenPart | None) -> Iterator[None]:
 
 
 def _cancel_requests() -> int:
-    """How often the current task was cancelled. Python 3.10 doesn't count that. `Followed` doesn't notice this."""
-    return int(getattr(asyncio.Task, "cancelling", lambda _: 0)(asyncio.current_task()))
+    """How often the current task was cancelled. `Followed` doesn't notice this."""
+    task: Any = asyncio.current_task()
+    return asyncio.Task.cancelling(task)
 
 
 def _checked_keep(name: str, keep: bool, undo: UndoFunction | None) -> bool:

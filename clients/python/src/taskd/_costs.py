@@ -1,7 +1,5 @@
 """Checks what a step or a batch costs, and what it has used."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from ._errors import InvalidRequest

@@ -1,7 +1,5 @@
 """What a worker's login says about its tasks. The server stores that, and applies it to all their runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -3,8 +3,6 @@
 The run has the id as a label, so the id works for as long as the run is kept. The client takes it for a run's id.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import uuid

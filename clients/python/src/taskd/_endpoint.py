@@ -1,7 +1,5 @@
 """Parses HTTP strings. Errors never quote a string, because it holds the token."""
 
-from __future__ import annotations
-
 import base64
 import ipaddress
 import os
@@ -59,7 +57,7 @@ def endpoints_of(url: str | Sequence[str] | None) -> list[Endpoint]:
             endpoints += [Endpoint(urlsplit(before + host.strip() + after)) for host in hosts.split(",")]
     except InvalidRequest:
         raise
-    except (ValueError, ssl.SSLError):
+    except ValueError, ssl.SSLError:
         raise InvalidRequest(
             "the HTTP string (TASKD_HTTP) is incomplete or not of the form https://TOKEN@HOST:7401#ca=…: "
             'get one from "taskctl tokens add NAME --submit APP --work APP --http"'

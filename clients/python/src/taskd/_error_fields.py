@@ -4,8 +4,6 @@ Workers in all languages read the plain fields. The field `python` has the class
 module, and without calling the exception's `__init__`, whose parameters need not match its `args`.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import json

@@ -231,11 +231,7 @@ def is_final(error: BaseException | None) -> bool:
 
 def cause_of(error: BaseException | None) -> BaseException | None:
     """Returns the error that decides: of an exception group, a final one first, and `Cancelled` last."""
-    if error is None:
-        return None
-    members = getattr(error, "exceptions", None)  # Python 3.10 has no class for groups.
-    causes = map(cause_of, members) if isinstance(members, tuple) else ()
-    return max(causes, key=_weight, default=error)
+    return max(map(cause_of, error.exceptions), key=_weight) if isinstance(error, BaseExceptionGroup) else error
 
 
 def _weight(error: BaseException | None) -> list[bool]:

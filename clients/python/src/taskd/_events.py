@@ -5,8 +5,6 @@ variables with the processor. If that thread is stuck, or that child has died, a
 No listener is called on the event loop, because it may block.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import difflib

@@ -1,7 +1,5 @@
 """Executes one run or one batch: calls its processor, sends the rest of its log, and then reports how it has ended."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib
@@ -9,7 +7,7 @@ import contextvars
 import inspect
 import traceback
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from . import _sentry
 from ._context import AsyncContext, Context
@@ -48,7 +46,6 @@ STOP_GRACE = 10.0
 _HAND_BACK_GRACE = 1.0
 
 Outcome = tuple[Any, BaseException | None]
-T = TypeVar("T")
 
 
 async def perform(
@@ -235,7 +232,7 @@ async def ends_in_time(lease: Lease, ended: asyncio.Future[Any], grace: float | 
 
 
 async def report(lease: Lease, endings: Sequence[Ending]) -> None:
-    sends = list(map(_send_ending, lease.members, endings))
+    sends = list(map(_send_ending, lease.members, endings, strict=False))
     await (sends[0] if len(sends) == 1 else asyncio.gather(*sends))
 
 
@@ -294,7 +291,7 @@ class Call:
 
     def returned(self, outcome: Outcome) -> Sequence[Outcome]:
         """Returns the outcome of each run. A throttle holds from now on, although its report waits for the output."""
-        outcomes = list(map(_packed, self._leases, self.journals, self._split(outcome)))
+        outcomes = list(map(_packed, self._leases, self.journals, self._split(outcome), strict=False))
         for lease, journal, (_, error) in zip(self._leases, self.journals, outcomes, strict=True):
             if throttled := throttled_in(cause_of(error)):
                 self._raised[lease] = Throttle(throttled)
@@ -306,7 +303,7 @@ class Call:
 
     def endings(self, outcomes: Sequence[Outcome | None]) -> list[Ending]:
         """An outcome is None if the function still executes."""
-        endings = list(map(_ending, self._leases, self.journals, outcomes))
+        endings = list(map(_ending, self._leases, self.journals, outcomes, strict=False))
         if endings[0][0] == "suspensions":
             note_suspended(self.contexts[0])
         for lease, (operation, body) in zip(self._leases, endings, strict=True) if self._raised else ():
@@ -479,7 +476,7 @@ def _in_task(call: Call, work: Callable[[], Any]) -> asyncio.Future[Outcome]:
     return ended
 
 
-def _in_thread(
+def _in_thread[T](
     lease: Lease, call: Callable[[], T], start: Callable[[Job], None], variables: contextvars.Context | None = None
 ) -> asyncio.Future[T]:
     """`call` must not raise."""
@@ -489,6 +486,6 @@ def _in_thread(
     return ended
 
 
-def _deliver(lease: Lease, future: asyncio.Future[T], value: T) -> None:
+def _deliver[T](lease: Lease, future: asyncio.Future[T], value: T) -> None:
     with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
         lease.loop.call_soon_threadsafe(future.set_result, value)

@@ -1,7 +1,5 @@
 """Sends requests to the servers of an HTTP string, and repeats them where that is safe."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math
@@ -148,7 +146,7 @@ class _Tries:
             if response.status < 300:
                 return value
             code, message = value["error"]["code"], value["error"]["message"]
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             code = None
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
         if code == "REJECTED":

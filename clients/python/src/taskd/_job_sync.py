@@ -1,7 +1,5 @@
 """The request of `sync_jobs`, and the warnings about stored jobs. The server stores the jobs that differ."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -4,8 +4,6 @@ The error of a step without retries is first only *caught*: the processor gets i
 step again. It is stored as soon as the processor goes on to anything new, so each execution takes the same branch.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -4,8 +4,6 @@ The schema is a part of the task's declaration, and a different declaration coun
 same in each process: it has no defaults and no examples, which may be times or random, and no order that a set decides.
 """
 
-from __future__ import annotations
-
 import json
 import warnings
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Limits the open requests of an `AsyncClient`, because each takes a connection, and so a file descriptor."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from weakref import WeakValueDictionary

@@ -3,8 +3,6 @@
 A task or a thread needs its run's context to come to a step. So a run is at risk as long as its context is referenced.
 """
 
-from __future__ import annotations
-
 import gc
 import weakref
 from collections.abc import Callable

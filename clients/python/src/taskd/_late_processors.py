@@ -1,7 +1,5 @@
 """Finds processors while a worker runs. Django has no registry of tasks, so any module may have one."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Container

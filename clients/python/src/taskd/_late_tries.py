@@ -4,8 +4,6 @@ Such a try counts as an executing step for 10 s, so the step's next try, a suspe
 step is about to be undone, the report waits much longer. After that, the try is given up, and its outcome is unknown.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A run that this worker holds: its requests, its log, and whether it must stop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

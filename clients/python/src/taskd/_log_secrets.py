@@ -1,7 +1,5 @@
 """Keeps the secrets of URLs out of the library's log. The patterns are those of the server's credentials.ts."""
 
-from __future__ import annotations
-
 import logging
 import re
 

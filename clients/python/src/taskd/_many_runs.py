@@ -1,7 +1,5 @@
 """The requests that find runs, act on many of them, and erase them."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Literal, TypeAlias

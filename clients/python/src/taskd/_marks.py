@@ -3,8 +3,6 @@
 The server marks each try of a step with an undo. Without further news, it assumes that the try may have had its effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from ._errors import TaskdError

@@ -1,7 +1,5 @@
 """The messages that a wait for a list of names gives, and the value of the signal that has closed a wait."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Enters a worker's middleware around a processor."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, ExitStack

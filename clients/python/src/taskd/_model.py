@@ -1,7 +1,5 @@
 """The options of runs and jobs, and their JSON form."""
 
-from __future__ import annotations
-
 import functools
 import math
 import re

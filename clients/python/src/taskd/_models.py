@@ -1,7 +1,5 @@
 """Lets pydantic dump and validate values. It is imported at its first use, which is slow."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import functools
@@ -124,7 +122,7 @@ class _Merger:
             return self._object(sent, native, plain)
         if isinstance(native, SEQUENCES) and isinstance(plain, SEQUENCES) and len(native) == len(plain):
             items = sent if isinstance(sent, SEQUENCES) and len(sent) == len(native) else native
-            return (tuple if isinstance(native, tuple) else list)(map(self.merged, items, native, plain))
+            return (tuple if isinstance(native, tuple) else list)(map(self.merged, items, native, plain, strict=False))
         if _is_usual_json(native, plain):
             return native
         self.has_own_json = True

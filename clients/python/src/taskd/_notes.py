@@ -2,8 +2,6 @@
 also if the code doesn't await them. Runs on the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

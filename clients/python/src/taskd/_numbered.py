@@ -2,8 +2,6 @@
 widen a wait or remove a status, so their numbers alone don't tell which entry is meant.
 """
 
-from __future__ import annotations
-
 import collections
 import itertools
 from collections.abc import Container, Mapping, Sequence

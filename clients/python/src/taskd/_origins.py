@@ -4,8 +4,6 @@ The option `from_task` maps their names to the task's values. It has the values 
 option in the dict, as in `{**submission(task), "priority": 9}`. The options are those of src/model/setting-origins.ts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

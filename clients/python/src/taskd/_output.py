@@ -5,8 +5,6 @@ that it has, and what a resumed run emits again. `emit` waits only if the buffer
 near. The limit is unknown at first, so the first value waits too. In a batch, only the first of all runs does.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

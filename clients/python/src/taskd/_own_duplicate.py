@@ -1,7 +1,5 @@
 """Warns a processor that has submitted a duplicate of its own run. Such a submission creates no successor."""
 
-from __future__ import annotations
-
 import weakref
 
 from ._journal import Journal, calling_journal

@@ -1,7 +1,5 @@
 """Makes the payload of a value."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import copy

@@ -2,8 +2,6 @@
 for the calls. Runs on the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections import deque

@@ -3,8 +3,6 @@
 The server has the rule. It is asked only while the code has yet to come to a stored step or call.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

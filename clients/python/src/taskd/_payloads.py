@@ -3,8 +3,6 @@
 Only the classes that this module names are ever made from a payload's types. A result may also name an enum's member.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json
@@ -86,7 +84,7 @@ class Partial(dict[Any, Any]):
         return super().__getitem__(key)
 
     def get(self, key: Any, default: Any = None) -> Any:
-        return self[key] if key in self else default  # noqa: SIM401
+        return self[key] if key in self else default
 
 
 def not_arrived(field: str, what: str = "a value", remedy: str = "return data in its place") -> str:
@@ -303,7 +301,7 @@ class Reader:
         """An instance of the user's class has no hash once it has become a dict or `Lost`."""
         try:
             return make(members)
-        except (TypeError, InvalidRequest):
+        except TypeError, InvalidRequest:
             if types is None:
                 raise
         if self.unannotated == "json":
@@ -404,7 +402,7 @@ def _zone(key: str) -> Any:
 
 
 def _datetime(text: str, zone: str | None = None, fold: int = 0) -> datetime:
-    given = datetime.fromisoformat(_checked(text, str).replace("Z", "+00:00"))
+    given = datetime.fromisoformat(_checked(text, str))
     if zone is None:
         return given.replace(fold=fold) if fold else given
     local = given.replace(tzinfo=_zone(zone), fold=fold)
@@ -413,7 +411,7 @@ def _datetime(text: str, zone: str | None = None, fold: int = 0) -> datetime:
 
 
 def _time(text: str, zone: str | None = None, fold: int = 0) -> time:
-    given = time.fromisoformat(_checked(text, str).replace("Z", "+00:00"))
+    given = time.fromisoformat(_checked(text, str))
     return given.replace(tzinfo=given.tzinfo if zone is None else _zone(zone), fold=fold)
 
 

@@ -1,7 +1,5 @@
 """Pays the budgets of a step for each of its tries, and corrects what was paid. Runs on the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The functions are called in a thread of the worker's own process, also if the task executes in children.
 """
 
-from __future__ import annotations
-
 import asyncio
 import traceback
 from collections.abc import Mapping

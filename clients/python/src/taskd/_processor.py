@@ -1,7 +1,5 @@
 """A registered function: it converts the arguments of its runs, and submits runs of itself."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import sys
@@ -12,11 +10,11 @@ from typing import (
     TYPE_CHECKING,
     Any,
     Concatenate,
-    Generic,
-    ParamSpec,
+    Final,
     Protocol,
-    TypeVar,
+    Self,
     Union,
+    Unpack,
     get_args,
     get_origin,
     overload,
@@ -34,14 +32,6 @@ from ._retry import Retry
 from ._sending import carried
 from ._submittable import Submittable
 from ._values import Converter, UnknownClass
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
-
-P = ParamSpec("P")
-R = TypeVar("R", covariant=True)
-T = TypeVar("T")
-Item = TypeVar("Item")
 
 Bound = tuple[tuple[Any, ...], dict[str, Any]]
 
@@ -63,7 +53,7 @@ class Destination:
         return AsyncClient(self.url)
 
 
-class Processor(Submittable[R], Generic[P, R]):
+class Processor[**P, R](Submittable[R]):
     """What `@worker.processor` returns. Calling it calls the function."""
 
     __name__: str
@@ -80,7 +70,8 @@ class Processor(Submittable[R], Generic[P, R]):
         step_retry: Retry | None = None,
         batch: Batch | None = None,
     ) -> None:
-        self.function: Callable[..., R] = function.function if isinstance(function, Processor) else function
+        # `Final` keeps `R` covariant.
+        self.function: Final[Callable[..., R]] = function.function if isinstance(function, Processor) else function
         functools.update_wrapper(self, self.function, updated=())
         self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options, self.step_retry = _checked(options or {}), step_retry
@@ -123,7 +114,7 @@ class Processor(Submittable[R], Generic[P, R]):
         return await to.async_client.submit(to.app, self.name, options.pop("arguments"), **options)
 
     @overload
-    def result(self: Processor[P, Coroutine[Any, Any, T]], run_id: str, *, timeout: Duration | None = None) -> T: ...
+    def result[T](self: Processor[P, Coroutine[Any, Any, T]], run_id: str, *, timeout: Duration | None = None) -> T: ...
     @overload
     def result(self, run_id: str, *, timeout: Duration | None = None) -> R: ...
     def result(self, run_id: str, *, timeout: Duration | None = None) -> Any:
@@ -134,7 +125,7 @@ class Processor(Submittable[R], Generic[P, R]):
         return self._result(self._destination.client._result_of(self.name, run_id, timeout))
 
     @overload
-    async def aresult(
+    async def aresult[T](
         self: Processor[P, Coroutine[Any, Any, T]], run_id: str, *, timeout: Duration | None = None
     ) -> T: ...
     @overload
@@ -192,20 +183,20 @@ class Processor(Submittable[R], Generic[P, R]):
 
 class Decorator(Protocol):
     @overload
-    def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Processor[P, T]: ...
+    def __call__[**P, T](self, function: Callable[Concatenate[Any, P], T], /) -> Processor[P, T]: ...
     @overload  # mypy can't take a named `ctx` off a function with `**kwargs`.
-    def __call__(self, function: Callable[..., T], /) -> Processor[..., T]: ...  # type: ignore[overload-cannot-match]
+    def __call__[T](self, function: Callable[..., T], /) -> Processor[..., T]: ...  # type: ignore[overload-cannot-match]
 
 
 class BatchDecorator(Protocol):
     """The result has the types of one run: `submit` takes an item, and `result` returns its value."""
 
     @overload
-    def __call__(
+    def __call__[Item, T](
         self, function: Callable[[Any, list[Item]], Awaitable[Sequence[T | BaseException]]], /
     ) -> Processor[[Item], T]: ...
     @overload
-    def __call__(
+    def __call__[Item, T](
         self, function: Callable[[Any, list[Item]], Sequence[T | BaseException]], /
     ) -> Processor[[Item], T]: ...
 
@@ -227,7 +218,7 @@ class _Signature:
         self._types: dict[str, Any] = {}
         try:
             found = list(signature_of(function).parameters.values())
-        except (TypeError, ValueError):  # Some built-in functions have no signature.
+        except TypeError, ValueError:  # Some built-in functions have no signature.
             found = [Parameter(kind.name, kind) for kind in _VARIADIC]
         self._all = found if found and found[0].kind in _VARIADIC else found[1:]
         self._named = {each.name: each for each in self._all if each.kind not in _VARIADIC}

@@ -1,7 +1,5 @@
 """Reads and compares *records*, which are dataclasses and pydantic's models."""
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 from collections import deque

@@ -1,7 +1,5 @@
 """What `ctx.restart` returns. Nothing is stored until the processor returns it."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import Any
 

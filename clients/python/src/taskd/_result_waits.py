@@ -1,7 +1,5 @@
 """Tells the server which runs a processor awaits, so that it can lend them its place, or report a deadlock."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

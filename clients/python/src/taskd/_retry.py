@@ -1,7 +1,5 @@
 """The tries of a step."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

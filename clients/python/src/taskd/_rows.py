@@ -1,7 +1,5 @@
 """The rows of SQLAlchemy's ORM that are records: those of SQLModel and of `MappedAsDataclass`."""
 
-from __future__ import annotations
-
 import functools
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """Lets any number of calls on one event loop wait for the ends of runs, on few connections."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 from typing import Any

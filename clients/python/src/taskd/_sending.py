@@ -1,7 +1,5 @@
 """Makes the payload for a receiver whose types the sender knows, by trying the receiver's conversion."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Reports failed runs to Sentry if the program has set it up. Never imports Sentry first."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Iterator

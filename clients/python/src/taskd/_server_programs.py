@@ -1,7 +1,5 @@
 """Finds the server's programs, in the wheel `taskd-server` or in the npm package, and a Node.js to run them."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import shutil

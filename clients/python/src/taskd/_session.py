@@ -4,8 +4,6 @@ If a request gets no answer, the login ends, and its later answers are ignored. 
 begun here and whose end is not on disk. The server keeps these, and knows that no other run has begun.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

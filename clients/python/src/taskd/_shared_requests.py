@@ -4,8 +4,6 @@ The server answers a request as soon as any item's answer is ready, or when the 
 is enough for all items that wait, and a second one carries new items.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import copy

@@ -1,7 +1,5 @@
 """The requests of `signal` and `ask`, for both clients."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Generator

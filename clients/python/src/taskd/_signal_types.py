@@ -3,8 +3,6 @@
 The rules are those of src/model/task-signals.ts.
 """
 
-from __future__ import annotations
-
 import difflib
 import reprlib
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """An execution's waits for signals: which are open, and from which the code has read. Runs on the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

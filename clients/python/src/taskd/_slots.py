@@ -1,7 +1,5 @@
 """Begins runs as slots become free, and decides how many runs the worker takes ahead."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import deque

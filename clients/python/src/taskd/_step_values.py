@@ -1,7 +1,5 @@
 """Gets the values that the server has left out of an execution's steps. Runs on the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections.abc import Awaitable, Callable

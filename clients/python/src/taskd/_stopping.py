@@ -1,7 +1,5 @@
 """Finds out whether code has *noticed* a stop. If such code returns, it may have left work undone."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable
@@ -27,7 +25,7 @@ class Stopping(threading.Event):
 
 
 def on_cancel(task: asyncio.Task[Any], noticed: Callable[[], object]) -> None:
-    """Wraps the method of this one task, because Python 3.10 doesn't count a task's cancels."""
+    """Calls `noticed` at the moment of each cancel, by wrapping the method of this one task."""
     earlier = task.cancel
 
     def cancel(*args: Any, **options: Any) -> bool:

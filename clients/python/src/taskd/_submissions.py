@@ -1,7 +1,5 @@
 """Splits the runs of `submit_many` into requests, and collects their outcomes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, cast
 

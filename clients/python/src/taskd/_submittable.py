@@ -1,11 +1,9 @@
 """What a client needs of a processor or a task. Those lie above the client, because they submit through it."""
 
-from __future__ import annotations
-
 import functools
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._errors import InvalidRequest
 from ._packing import pack
@@ -13,10 +11,8 @@ from ._payloads import Payload
 from ._sending import carried
 from ._signal_types import SignalTypes
 
-R = TypeVar("R", covariant=True)
 
-
-class Submittable(ABC, Generic[R]):
+class Submittable[R](ABC):
     """`R` is what its function returns."""
 
     name: str

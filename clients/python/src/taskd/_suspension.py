@@ -12,8 +12,6 @@ frees its locks and connections. So no `finally` of one execution comes beside t
 Threads can't be seen before they use the context, so none is known to be cut off.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -3,13 +3,11 @@
 The rules are those of src/model/declared-task.ts.
 """
 
-from __future__ import annotations
-
 import difflib
 import functools
 import inspect
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Concatenate, Protocol, overload
+from typing import Any, Concatenate, Protocol, Self, Unpack, overload
 
 from ._annotations import signature_of
 from ._answers import SentSignal
@@ -31,12 +29,9 @@ from ._model import (
 )
 from ._origins import FROM_TASK, inherited
 from ._payloads import Payload
-from ._processor import Bound, Destination, Item, P, Processor, R, T
+from ._processor import Bound, Destination, Processor
 from ._retry import Retry
 from ._signal_types import SignalTypes
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 
 class TaskSettings(FixedOptions, ScheduleOptions, total=False):
@@ -70,7 +65,7 @@ _REMEDIES = {
 }
 
 
-class Task(Processor[P, R]):
+class Task[**P, R](Processor[P, R]):
     """What `@worker.task`, `@worker.attach` and `@declare_task` return."""
 
     _checks_arguments = True
@@ -99,7 +94,7 @@ class Task(Processor[P, R]):
         self._declare(settings)
 
     @overload
-    def run(self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    def run[T](self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     @overload
     def run(self, /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     def run(self, /, *args: Any, **kwargs: Any) -> Any:
@@ -107,7 +102,7 @@ class Task(Processor[P, R]):
         return self.result(self.submit(*args, **kwargs))
 
     @overload
-    async def arun(self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def arun[T](self: Task[P, Coroutine[Any, Any, T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     @overload
     async def arun(self, /, *args: P.args, **kwargs: P.kwargs) -> R: ...
     async def arun(self, /, *args: Any, **kwargs: Any) -> Any:
@@ -245,7 +240,7 @@ class Task(Processor[P, R]):
         self._is_attached = True
         attached = self.options()
         functools.update_wrapper(attached, function, updated=())
-        attached.function, attached.has_function = function, True
+        vars(attached).update(function=function, has_function=True)
         attached._destination, attached._declaration = destination, self._declaration or self
         return attached
 
@@ -320,20 +315,22 @@ def _unpickled(
 
 class TaskDecorator(Protocol):
     @overload
-    def __call__(self, function: Callable[Concatenate[Any, P], T], /) -> Task[P, T]: ...
+    def __call__[**P, T](self, function: Callable[Concatenate[Any, P], T], /) -> Task[P, T]: ...
     @overload  # mypy can't take a named `ctx` off a function with `**kwargs`.
-    def __call__(self, function: Callable[..., T], /) -> Task[..., T]: ...  # type: ignore[overload-cannot-match]
+    def __call__[T](self, function: Callable[..., T], /) -> Task[..., T]: ...  # type: ignore[overload-cannot-match]
 
 
 class BatchTaskDecorator(Protocol):
     """The result has the types of one run, as for `BatchDecorator`."""
 
     @overload
-    def __call__(
+    def __call__[Item, T](
         self, function: Callable[[Any, list[Item]], Awaitable[Sequence[T | BaseException]]], /
     ) -> Task[[Item], T]: ...
     @overload
-    def __call__(self, function: Callable[[Any, list[Item]], Sequence[T | BaseException]], /) -> Task[[Item], T]: ...
+    def __call__[Item, T](
+        self, function: Callable[[Any, list[Item]], Sequence[T | BaseException]], /
+    ) -> Task[[Item], T]: ...
 
 
 @overload

@@ -1,7 +1,5 @@
 """The requests of `tasks` and `get_task`, for both clients."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from ._http import Request, path_of

@@ -1,19 +1,15 @@
 """Threads that don't keep the process alive after the drain, as those of an executor would."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import queue
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-def await_on(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]) -> T:
+def await_on[T](loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]) -> T:
     """Blocks this thread while another one's loop executes the coroutine. Half the cost of asyncio's own function."""
     ended: queue.SimpleQueue[asyncio.Task[T]] = queue.SimpleQueue()
     tasks = []  # The loop doesn't keep a task alive.

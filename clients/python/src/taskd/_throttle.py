@@ -1,7 +1,5 @@
 """Reports a throttle, and knows the runs that it covers."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import time

@@ -1,7 +1,5 @@
 """Calls a step's function with a time limit. The try fails at that limit, even if the function can't be stopped."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib

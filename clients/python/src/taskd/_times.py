@@ -1,8 +1,6 @@
 """Reads the times, durations and rates in the server's answers."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, overload
 
 
@@ -10,8 +8,8 @@ def time_of(text: str | None) -> datetime | None:
     if text is None:
         return None
     if text.startswith("+"):  # A year after 9999, which `datetime` can't hold.
-        return datetime.max.replace(tzinfo=timezone.utc)
-    return datetime.fromisoformat(text.replace("Z", "+00:00"))
+        return datetime.max.replace(tzinfo=UTC)
+    return datetime.fromisoformat(text)
 
 
 @overload

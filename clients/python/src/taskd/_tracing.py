@@ -1,7 +1,5 @@
 """Makes OpenTelemetry spans if the program has set a tracer provider. Never imports OpenTelemetry first."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import time

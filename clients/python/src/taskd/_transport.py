@@ -4,8 +4,6 @@ A request takes its connection out of the pool, and returns it only after a comp
 bare socket that no event loop knows, so any thread or loop can use it or close it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl
@@ -14,7 +12,7 @@ import time
 from collections import deque
 from collections.abc import Awaitable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from ._connection import CHUNK_BYTES, Connection, Response, Transfers
 from ._endpoint import Endpoint
@@ -24,8 +22,6 @@ from ._errors import CertificateError, OutcomeUnknown, TaskdError, Unavailable
 _IDLE_SECONDS = 2
 _IDLE_MAX = 64
 _CONNECT_SECONDS = 5
-
-T = TypeVar("T")
 
 
 class _Pool:
@@ -176,8 +172,8 @@ async def _connect(endpoint: Endpoint, timeout: float) -> Connection:
     return await _within(timeout, open_at(addresses[-1][0], addresses[-1][4]))
 
 
-async def _within(timeout: float, work: Awaitable[T]) -> T:
-    """Like `asyncio.wait_for`, which can swallow a cancellation before Python 3.12."""
+async def _within[T](timeout: float, work: Awaitable[T]) -> T:
+    """Like `asyncio.wait_for`, which would mark a flow's branch for good as one that may time out."""
     task = asyncio.ensure_future(work)
     try:
         await asyncio.wait([task], timeout=timeout)

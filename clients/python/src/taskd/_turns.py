@@ -13,8 +13,6 @@ So a race has the same winner in each execution, and its cancelled loser doesn't
 undoes its run, 1, 2 and 4 may first wait for branches that are on their way to a step to undo.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars
@@ -23,7 +21,7 @@ import itertools
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from ._branch_tasks import Task
 from ._branches import Branches
@@ -40,8 +38,6 @@ VALUE_FIELDS = frozenset(("value", "valueTypes", "valueBase64", "form"))
 """The fields that a stored step lacks if it "isLeftOut"."""
 _WATCH_DELAY_SECONDS = 0.05
 """Saves a request beside short steps. The order of outcomes doesn't depend on it."""
-
-T = TypeVar("T")
 
 
 @dataclass(eq=False)
@@ -251,7 +247,7 @@ class Turns:
         request.add_done_callback(release)
         await self.park(ask)
 
-    def request(self, send: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def request[T](self, send: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Like `start`, for a request that changes a step. The run is busy until it has ended."""
         self.add_busy(1)
         self._requests.add(task := self.start(send))
@@ -310,7 +306,7 @@ class Turns:
                 )
         self._end_asks(None)
 
-    def start(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def start[T](self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Creates a task that is no branch. The loop's factory may be eager, and end it before the caller has it."""
         return contextvars.Context().run(asyncio.Task, coroutine, loop=self._lease.loop)
 

@@ -4,8 +4,6 @@ The server says which steps are left to undo, but only the code has their functi
 stored outcomes. A cancel or a failure could end branches that have not come to their steps yet, so both wait for these.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 

@@ -1,7 +1,5 @@
 """Calls the processor of a run that must be undone, and then its undos. What the processor itself gives is ignored."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import contextvars

@@ -1,12 +1,10 @@
 """Converts stored JSON to annotated types without the user's validators, for a flow that has passed them before."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections import deque
 from collections.abc import Callable
 from datetime import date, datetime
-from typing import Any, TypeVar, get_origin
+from typing import Any, get_origin
 
 from ._errors import InvalidRequest
 from ._payloads import Payload
@@ -14,10 +12,8 @@ from ._records import attributes_of, fields_of, read_keys, values_of
 from ._rows import blank
 from ._values import Converter, substitute
 
-T = TypeVar("T")
 
-
-def unvalidated(convert: Callable[[], T]) -> T:
+def unvalidated[T](convert: Callable[[], T]) -> T:
     """Calls `convert`, whose conversions then apply no validator, constraint or `__post_init__`."""
     token = substitute.set(_Unvalidated)
     try:

@@ -4,8 +4,6 @@ A server could ignore or misread what a newer package sends. So `_http.py` sends
 passed, and no other module asks what a server can do. A complete upgrade is never undone, so one answer is enough.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import time

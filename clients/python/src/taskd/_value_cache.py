@@ -3,8 +3,6 @@
 Only a step that the server has just listed leads to a value, so the cache can't bring back what was erased.
 """
 
-from __future__ import annotations
-
 import contextlib
 import marshal
 import threading

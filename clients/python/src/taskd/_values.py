@@ -4,8 +4,6 @@ pydantic converts single values and its models. This module descends into contai
 pydantic would also check, change or drop their plain members.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import json

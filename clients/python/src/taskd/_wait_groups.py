@@ -2,8 +2,6 @@
 signals and times. Runs on the event loop.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

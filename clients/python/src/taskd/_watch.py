@@ -3,8 +3,6 @@
 The cursors work on any server, so a restart loses and repeats nothing. An event stream would begin again.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Generator
@@ -37,7 +35,7 @@ class _Output:
             self._take(page)
         return str(page["logsAfter"])
 
-    def so_far(self, run: Run) -> Generator[Request | RunEvent, Any, None]:
+    def so_far(self, run: Run) -> Generator[Request | RunEvent, Any]:
         """Yields the values that `wait` has left, and all others if the run has ended."""
         self._is_expected |= "outputCount" in run.raw
         yield from self._events(run)
@@ -48,7 +46,7 @@ class _Output:
             is_complete = page["isComplete"]
             yield from self._events(run)
 
-    def wait(self, run: Run) -> Generator[Request | RunEvent, Any, None]:
+    def wait(self, run: Run) -> Generator[Request | RunEvent, Any]:
         """Yields new values until the state should be read again."""
         end = time.monotonic() + _POLL_MS / 1000
         while (left := end - time.monotonic()) > 0:
@@ -65,7 +63,7 @@ class _Output:
     def _take(self, page: Json) -> None:
         self._read, self._cursor = page["values"], page["next"]
 
-    def _events(self, run: Run) -> Generator[RunEvent, Any, None]:
+    def _events(self, run: Run) -> Generator[RunEvent, Any]:
         values, self._read = self._read, []
         for each in values:
             self._is_expected = True
@@ -74,7 +72,7 @@ class _Output:
 
 def watch(
     run_id: str, cursor: str | None, start: WatchStart | None, *, children: bool
-) -> Generator[Request | RunEvent, Any, None]:
+) -> Generator[Request | RunEvent, Any]:
     """Yields events, and requests whose answers must be sent in."""
     if start not in (None, "latest", "restart"):
         raise InvalidRequest(f'from_ is {start!r}: give "latest" or "restart", or give a cursor as after')
@@ -84,7 +82,7 @@ def watch(
     shown, output = None, _Output(path, cursor, children=children)
     after: str | None = "" if start is None else (yield from output.start(start))
 
-    def lines(run: Run) -> Generator[Request | RunEvent, Any, None]:
+    def lines(run: Run) -> Generator[Request | RunEvent, Any]:
         nonlocal after
         while after is not None:
             # A scheduler has few places for waiting readers, so we wait only for the lines that follow the report.

@@ -1,7 +1,5 @@
 """A worker's options and processors, and the ways to start and stop it."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import copy
@@ -10,7 +8,7 @@ import signal
 import socket
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, TypeVar, overload
+from typing import Any, Concatenate, Literal, Self, Unpack, overload
 
 from ._background import Block, StartNotices, run_loop
 from ._batch import Batch, checked_batch
@@ -29,22 +27,17 @@ from ._pool.processes import InProcesses, ProcessPool
 from ._pool.program import Program, refuse_start_on_import, set_up_logging
 from ._pool.threads import InThreads
 from ._preparations import answer_preparations
-from ._processor import BatchDecorator, Decorator, Destination, P, Processor, R, checked_catch_up
+from ._processor import BatchDecorator, Decorator, Destination, Processor, checked_catch_up
 from ._retry import Retry, checked_retry
 from ._session import Session
 from ._task import COMPUTABLE, BatchTaskDecorator, Task, TaskDecorator, TaskSettings
 from ._threads import start_daemon
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 # The server's limits.
 _SLOTS_MAX = 100
 _RUNS_AT_ONCE_MAX = 20_000
 
 _DRAIN_SECONDS = 25
-
-L = TypeVar("L", bound=Listener)
 
 
 class Worker:
@@ -131,7 +124,7 @@ class Worker:
         return [each for each in self._processors.values() if isinstance(each, Task)]
 
     @overload
-    def task(
+    def task[**P, R](
         self,
         function: Callable[Concatenate[Any, P], R],
         /,
@@ -142,7 +135,7 @@ class Worker:
         **settings: Unpack[TaskSettings],
     ) -> Task[P, R]: ...
     @overload
-    def task(  # type: ignore[overload-cannot-match]
+    def task[R](  # type: ignore[overload-cannot-match]
         self,
         function: Callable[..., R],
         /,
@@ -198,7 +191,7 @@ class Worker:
 
         return register if function is None else register(function)
 
-    def attach(
+    def attach[**P, R](
         self, task: Task[P, R], /, *, step_retry: Retry | None = None, catch_up: bool | None = None
     ) -> Callable[[Callable[..., Any]], Task[P, R]]:
         """Registers the decorated function for a task from `declare_task`, which keeps its types and settings."""
@@ -214,7 +207,7 @@ class Worker:
         return register
 
     @overload
-    def processor(
+    def processor[**P, R](
         self,
         function: Callable[Concatenate[Any, P], R],
         /,
@@ -225,7 +218,7 @@ class Worker:
         **options: Unpack[RunOptions],
     ) -> Processor[P, R]: ...
     @overload
-    def processor(  # type: ignore[overload-cannot-match]
+    def processor[R](  # type: ignore[overload-cannot-match]
         self,
         function: Callable[..., R],
         /,
@@ -296,9 +289,9 @@ class Worker:
         self._processors[name] = processor
 
     @overload
-    def on(self, event: Event, /) -> Callable[[L], L]: ...
+    def on[L: Listener](self, event: Event, /) -> Callable[[L], L]: ...
     @overload
-    def on(self, event: Event, listener: L, /) -> L: ...
+    def on[L: Listener](self, event: Event, listener: L, /) -> L: ...
     def on(self, event: Event, listener: Listener | None = None, /) -> Any:
         """Calls `listener` each time the event occurs. Without a listener, returns a decorator.
 

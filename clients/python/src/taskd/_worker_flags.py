@@ -1,7 +1,5 @@
 """The flags that `python -m taskd worker` and Django's `taskd_worker` share. A flag overrides the worker's option."""
 
-from __future__ import annotations
-
 import dataclasses
 from argparse import ArgumentParser
 from collections.abc import Mapping

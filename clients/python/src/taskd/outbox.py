@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Unpack, overload
 
 try:
     import sqlalchemy as sa
@@ -26,14 +26,11 @@ from ._submittable import Submittable
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession, async_scoped_session
     from sqlalchemy.orm import Session, scoped_session
-    from typing_extensions import Unpack
 
     _Transaction = Session | scoped_session[Any] | sa.Connection
     _AsyncTransaction = AsyncSession | async_scoped_session[Any] | AsyncConnection
 
 __all__ = ["Outbox", "RefusedRow", "Relay"]
-
-T = TypeVar("T")
 
 
 class Outbox(Source):
@@ -176,7 +173,7 @@ class Outbox(Source):
         """Like `retry`, for `async` code."""
         return await asyncio.to_thread(self.retry, id)
 
-    def _once(self, work: Callable[[Execute], T]) -> T:
+    def _once[T](self, work: Callable[[Execute], T]) -> T:
         with contextlib.closing(Database(self)) as database:
             return work(database.execute)
 

@@ -1,6 +1,6 @@
 """A Django task that uses steps converts its arguments in each execution."""
 
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import pydantic
@@ -28,5 +28,5 @@ def remind(context: Any, reminder: Reminder) -> int:
 
 def test_a_flow_goes_on_after_its_validator_has_begun_to_fail() -> None:
     with override_settings(TASKS={"default": {"BACKEND": "taskd.django.backends.ImmediateBackend"}}):
-        result = task(takes_context=True)(remind).enqueue(Reminder(at=datetime(2030, 1, 1, tzinfo=timezone.utc)))
+        result = task(takes_context=True)(remind).enqueue(Reminder(at=datetime(2030, 1, 1, tzinfo=UTC)))
         assert result.return_value == 2030

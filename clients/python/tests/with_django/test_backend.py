@@ -3,7 +3,7 @@
 import asyncio
 import pickle
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -96,7 +96,7 @@ def test_queues_and_priorities(start: Start) -> None:
 
 @pytest.mark.parametrize("use_tz", [True, False])
 def test_run_after_and_cancel(client: taskd.Client, use_tz: bool) -> None:
-    later = datetime.now(timezone.utc if use_tz else None).replace(microsecond=0) + timedelta(hours=1)
+    later = datetime.now(UTC if use_tz else None).replace(microsecond=0) + timedelta(hours=1)
     with override_settings(USE_TZ=use_tz):
         result = connection_id.using(run_after=later).enqueue()
         assert datetime.fromisoformat(client.cancel(result.id).raw["due"]) == later.astimezone()

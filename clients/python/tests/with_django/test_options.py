@@ -2,7 +2,7 @@
 
 import socket
 from contextlib import nullcontext
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from typing import Any
 from unittest.mock import call, patch
@@ -38,7 +38,7 @@ def test_a_task_overrides_each_option_of_its_backend() -> None:
         assert submission(decline, "no").items() >= {**defaults, "tags": ["default", "gpu"]}.items()
         assert submission(decline.using(**own), "no").items() >= own.items()
         assert submission(decline.using(timeout=None), "no")["timeout"] is None
-        assert "delay" not in submission(decline.using(run_after=datetime.now(timezone.utc)), "no")
+        assert "delay" not in submission(decline.using(run_after=datetime.now(UTC)), "no")
 
 
 def test_priorities() -> None:
@@ -132,7 +132,7 @@ def test_using_takes_zero_and_ignores_none() -> None:
 def test_times_without_a_zone_are_in_that_of_the_project() -> None:
     with override_settings(USE_TZ=False, TIME_ZONE="Asia/Tokyo"):
         start = submission(decline.using(run_after=datetime(2031, 1, 1, 9)), "no")["run_at"]
-        assert start == datetime(2031, 1, 1, tzinfo=timezone.utc)
+        assert start == datetime(2031, 1, 1, tzinfo=UTC)
         assert django_time("2031-01-01T00:00:00Z") == datetime(2031, 1, 1, 9)
 
 

@@ -12,7 +12,7 @@ import sys
 import threading
 import uuid
 from collections.abc import Callable, Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -237,7 +237,7 @@ def test_refused_rows_stay_until_they_are_retried(
     relay_all(outbox, client)
     second, third, damaged = outbox.refused()
     assert (second.app, second.processor) == (app, "note") and "mail" in second.error and "JSON" in damaged.error
-    assert abs(second.created - datetime.now(timezone.utc)) < timedelta(minutes=10)
+    assert abs(second.created - datetime.now(UTC)) < timedelta(minutes=10)
     assert "until you retry them" in caplog.text
     client.budgets.put(app, "mail", concurrency=1)
     assert (outbox.retry(third.id), outbox.retry(third.id)) == (1, 0)
@@ -265,7 +265,7 @@ def test_rows_wait_for_the_server_and_for_a_valid_token(
 
 def test_a_delay_counts_from_the_insert(outbox: Outbox, client: taskd.Client, app: str) -> None:
     add(outbox, app, "due", delay=3_600)
-    change(outbox, created_at=datetime.now(timezone.utc) - timedelta(hours=2))
+    change(outbox, created_at=datetime.now(UTC) - timedelta(hours=2))
     add(outbox, app, "later", delay=3_600)
     relay_all(outbox, client)
     assert [run.arguments for run in client.search(app=app, states=["SCHEDULED"])] == ["later"]

@@ -25,7 +25,7 @@ class State(Enum):
 class Buyer(SQLModel, table=True):
     id: int | None = Field(default=None, primary_key=True)
     name: str = Field(default="", max_length=5)
-    bills: list["Bill"] = Relationship(back_populates="buyer")
+    bills: list[Bill] = Relationship(back_populates="buyer")
 
 
 class Bill(SQLModel, table=True):
@@ -49,7 +49,7 @@ class Base(orm.MappedAsDataclass, orm.DeclarativeBase):
 class Shelf(Base):
     __tablename__ = "shelf"
     id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
-    books: orm.Mapped[list["Book"]] = orm.relationship(back_populates="shelf", default_factory=list)
+    books: orm.Mapped[list[Book]] = orm.relationship(back_populates="shelf", default_factory=list)
 
 
 class Book(Base):
@@ -124,7 +124,7 @@ def test_an_unloaded_relationship_raises_and_its_rows_stay(session: Session, sav
     buyer.name = "Ann"
     for got in (arriving(Buyer, buyer), step_value([buyer], returns=list[Buyer])[0]):
         with pytest.raises(DetachedInstanceError, match="'bills'"):
-            got.bills.append(Bill())
+            got.bills.append(Bill(due=date.min, total=Decimal(0)))
     session.close()
     save(session, got)
     save(session, arriving(Buyer, Buyer(id=2)))

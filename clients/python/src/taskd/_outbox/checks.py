@@ -3,11 +3,9 @@
 The server applies some rarer rules too. tests/test_outbox_checks.py compares the limits with those of the server.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from .._errors import InvalidRequest
@@ -72,7 +70,7 @@ def _check_option(option: str, value: Any) -> None:
     elif option == "overlap" and value not in RUN_OVERLAPS:
         raise InvalidRequest(f"overlap is {value!r}: give {' or '.join(map(repr, RUN_OVERLAPS))}")
     elif option == "run_at" and isinstance(value, datetime) and value.tzinfo:
-        if value - datetime.now(timezone.utc) > (most := timedelta(milliseconds=RANGES["delay"][1])):
+        if value - datetime.now(UTC) > (most := timedelta(milliseconds=RANGES["delay"][1])):
             raise InvalidRequest(f"the run would start at {value}: give a time at most {most.days} days ahead")
     elif option == "labels":
         _check_labels(value)

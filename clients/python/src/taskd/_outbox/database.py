@@ -1,7 +1,5 @@
 """The relay's own connection to the application's database."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import contextlib
 import os

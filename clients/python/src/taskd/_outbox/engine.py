@@ -1,7 +1,5 @@
 """A relay's connection through SQLAlchemy. Each statement has a transaction, and relies on no state of the session."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -4,8 +4,6 @@ SQLAlchemy does that once, in the engine's first connection, and the other conne
 first connection may be a relay's, which has another pool. So the application's new connections wait for that too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -11,8 +11,6 @@ For a batch:
 A relay may stop after any step, for any time. The next one starts at step 1, and skips 3 and 4 for marked rows.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math
@@ -20,7 +18,7 @@ import threading
 import time
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any, Self
 
 from .._errors import InvalidRequest, TaskdError
 from .._http import Http, Request, Server, path_of
@@ -29,9 +27,6 @@ from .._model import Duration, Json, seconds
 from .._upgrade import RELEASE_PATH
 from .database import Database, Source
 from .table import Row
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 _POLL_SECONDS = 0.1
 _FAILED_POLL_SECONDS = 1

@@ -1,11 +1,9 @@
 """All SQL of the outbox, for PostgreSQL and SQLite. Parameters have the form `:name`."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple, TypeAlias
 
 from .._errors import InvalidRequest
@@ -194,7 +192,7 @@ class Table:
         columns = f"id, app, processor, {self.created_ms}, error"
         rows = execute(f"SELECT {columns} FROM {self.name} WHERE error IS NOT NULL ORDER BY id LIMIT 1000", {})
         return [
-            RefusedRow(row_id, app, processor, datetime.fromtimestamp(ms / 1000, timezone.utc), error)
+            RefusedRow(row_id, app, processor, datetime.fromtimestamp(ms / 1000, UTC), error)
             for row_id, app, processor, ms, error in rows
         ]
 

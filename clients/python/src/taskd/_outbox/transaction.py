@@ -1,7 +1,5 @@
 """Inserts a row within the application's transaction of SQLAlchemy, or raises."""
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -7,8 +7,6 @@ Both sides poll, so one rule serves threads and event loops. Each wait has a lim
 waiting for the relay, or for another connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

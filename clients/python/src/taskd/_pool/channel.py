@@ -5,8 +5,6 @@ answer (to a post).
 From the child, on `runs`: ready or broken, and then post, lease (a call of the real lease's method), end.
 """
 
-from __future__ import annotations
-
 import pickle
 import socket
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A child of the pool. Plain functions execute in its main thread. Another thread has the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib
@@ -191,7 +189,7 @@ class _Child:
             _crash()
 
     def _end(self, lease: Lease, endings: list[Ending]) -> None:
-        encoded = list(map(_encoded, lease.members, endings))
+        encoded = list(map(_encoded, lease.members, endings, strict=False))
         self._runs += 1
         flush_output()
         with self._sending:

@@ -1,7 +1,5 @@
 """Starts and ends children. Each leads a process group, so the programs that it starts end with it."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib

@@ -1,7 +1,5 @@
 """Keeps one child for each slot, and gives each run to an idle one."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import os

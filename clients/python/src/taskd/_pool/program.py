@@ -1,7 +1,5 @@
 """What a pool executes, and how a spawned child finds the same functions."""
 
-from __future__ import annotations
-
 import importlib
 import logging
 import multiprocessing.spawn

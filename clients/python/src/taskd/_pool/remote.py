@@ -1,7 +1,5 @@
 """The supervisor's side of one child: sends it a run, and does with the real lease what the child asks for."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import cast

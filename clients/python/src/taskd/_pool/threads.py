@@ -1,7 +1,5 @@
 """The default pool: plain functions execute in threads, and `async` ones on the worker's event loop."""
 
-from __future__ import annotations
-
 from .._execution import STOP_GRACE, perform, report
 from .._lease import Lease
 from .._threads import Threads

@@ -1,6 +1,4 @@
-"""Tends Django's connections between runs, as Django does between requests. This also works before Django 6."""
-
-from __future__ import annotations
+"""Tends Django's connections between runs, as Django does between requests."""
 
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Finds the tasks of a project. Django has no registry of them."""
 
-from __future__ import annotations
-
 import importlib
 import importlib.util
 import sys

@@ -1,15 +1,12 @@
-"""The Tasks framework exists twice: as `django.tasks` from Django 6 on, and as the package django-tasks.
+"""The Tasks framework exists twice: as `django.tasks`, and as the package django-tasks.
 
-Their classes, signals and errors are distinct, and a project may use both: Wagtail keeps the package on Django 6. Both
-read the setting TASKS, and each creates its own instance of a backend.
+Their classes, signals and errors are distinct, and a project may use both: Wagtail uses the package. Both read the
+setting TASKS, and each creates its own instance of a backend.
 """
-
-from __future__ import annotations
 
 import dataclasses
 import functools
 import importlib
-import importlib.util
 import sys
 from collections.abc import Mapping
 from typing import Any
@@ -23,7 +20,7 @@ RUN_OPTIONS = {*RunOptions.__annotations__, "idempotency_key"} - {"priority", "r
 _SCHEDULE_OPTIONS = ScheduleOptions.__optional_keys__ - RUN_OPTIONS
 
 _CORE, _PACKAGE = "django.tasks", "django_tasks"
-_PACKAGE_VERSION_MIN = (0, 9)
+_PACKAGE_VERSION_MIN = (0, 12)
 
 
 class Framework:
@@ -32,7 +29,7 @@ class Framework:
     def __init__(self, name: str) -> None:
         package: Any = importlib.import_module(name)
         if name == _PACKAGE and tuple(map(int, package.__version__.split(".")[:2])) < _PACKAGE_VERSION_MIN:
-            raise ImproperlyConfigured(f"django-tasks is {package.__version__}, but taskd needs 0.9: update it")
+            raise ImproperlyConfigured(f"django-tasks is {package.__version__}, but taskd needs 0.12: update it")
         base, errors, backends, signals = (
             vars(importlib.import_module(f"{name}.{each}"))
             for each in ("base", "exceptions", "backends.base", "signals")
@@ -45,13 +42,9 @@ class Framework:
         self.task_enqueued, self.task_started, self.task_finished = (
             signals[f"task_{each}"] for each in ("enqueued", "started", "finished")
         )
-        self._statuses = {each.name: each for each in base["TaskResultStatus"]}
+        self.Status = base["TaskResultStatus"]
         self.task_class = _task_class(self, "TaskdTask" if name == _CORE else "PackageTask")
         self.context_class = _context_class(base["TaskContext"])
-
-    def status(self, name: str) -> Any:
-        """Before version 0.12, the package calls a success SUCCEEDED."""
-        return self._statuses[name if name in self._statuses else "SUCCEEDED"]
 
 
 _framework = functools.cache(Framework)
@@ -59,16 +52,7 @@ _framework = functools.cache(Framework)
 
 def frameworks() -> list[Framework]:
     """Returns those that the program uses. The first is the default."""
-    has_core = _has_core()
-    if not has_core and _PACKAGE not in sys.modules and not importlib.util.find_spec(_PACKAGE):
-        raise ImproperlyConfigured("before Django 6, tasks need the package django-tasks: pip install django-tasks")
-    uses_package = not has_core or _PACKAGE in sys.modules
-    return [_framework(name) for name, is_used in ((_CORE, has_core), (_PACKAGE, uses_package)) if is_used]
-
-
-@functools.cache
-def _has_core() -> bool:
-    return importlib.util.find_spec(_CORE) is not None
+    return [_framework(_CORE), _framework(_PACKAGE)] if _PACKAGE in sys.modules else [_framework(_CORE)]
 
 
 def is_task(value: object) -> bool:

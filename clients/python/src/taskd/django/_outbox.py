@@ -1,14 +1,12 @@
 """The outbox of a backend, on Django's connections."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
 from django import db
@@ -93,7 +91,7 @@ class Outbox(Source):
             WHERE result_id = :result_id AND app = :app AND NOT is_submitted ORDER BY error IS NOT NULL, id LIMIT 1"""
         values = {"result_id": result_id, "app": self._only_app}
         for processor, run, ms, error in (execute or self._execute)(statement, values):
-            return Stored(processor, json.loads(run), datetime.fromtimestamp(ms / 1000, timezone.utc), error)
+            return Stored(processor, json.loads(run), datetime.fromtimestamp(ms / 1000, UTC), error)
         return None
 
     def _waiting_id(self, prefix: str) -> str | None:

@@ -1,7 +1,5 @@
 """Asks the server about a task whose transaction can still roll back. An outage doesn't refuse."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import math
@@ -100,6 +98,6 @@ def _ask(client: Client, method: str, path: str, body: bytes | None = None) -> A
         raise Unavailable("taskd has just failed to answer")
     try:
         return client._http.send(Request(method, path, body, timeout=EXTRA_SECONDS), 0)
-    except (Unavailable, OutcomeUnknown):
+    except Unavailable, OutcomeUnknown:
         _failed_at[client] = time.monotonic()
         raise

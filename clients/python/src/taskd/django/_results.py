@@ -1,7 +1,5 @@
 """Makes Django's results from runs and their attempts."""
 
-from __future__ import annotations
-
 import re
 import traceback
 from datetime import datetime
@@ -31,9 +29,7 @@ def new_result(task: Task, result_id: str, given: Json, **fields: Any) -> TaskRe
     framework = framework_of(task)
     args, kwargs = given.get("args", []), given.get("kwargs", {})
     empty: Json = dict.fromkeys(("enqueued_at", "started_at", "last_attempted_at", "finished_at"))
-    if "metadata" in framework.TaskResult.__dataclass_fields__:  # only in django-tasks 0.11
-        empty["metadata"] = {}
-    fields = {**empty, "status": framework.status("READY"), "errors": [], "worker_ids": [], **fields}
+    fields = {**empty, "status": framework.Status.READY, "errors": [], "worker_ids": [], **fields}
     return framework.TaskResult(task=task, id=result_id, args=args, kwargs=kwargs, backend=task.backend, **fields)
 
 
@@ -55,7 +51,7 @@ def result_of(client: Client, task: Task, alias: str, result_id: str, run: Run) 
         as_enqueued(task, alias, given),
         result_id,
         given,
-        status=framework_of(task).status(status),
+        status=framework_of(task).Status[status],
         enqueued_at=django_time(run.raw["created"]),
         started_at=started,
         last_attempted_at=started,
@@ -81,7 +77,7 @@ def result_of_row(task: Task, alias: str, result_id: str, row: Stored) -> TaskRe
     if row.refusal is not None:
         text = f"taskd has refused the task, which stays in the outbox: {row.refusal}"
         result.errors.append(_stored_error(task, {"error": text, "errorClass": _NO_EXCEPTION}))
-        update(result, status=framework_of(task).status("FAILED"))
+        update(result, status=framework_of(task).Status.FAILED)
     return result
 
 

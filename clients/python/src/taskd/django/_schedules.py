@@ -1,9 +1,7 @@
 """Makes the schedules of a project follow its TIME_ZONE."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any, Unpack
 
 from django.conf import settings
 
@@ -11,9 +9,6 @@ from .._answers import Job
 from .._client import Client
 from .._model import JobChange, JobOptions, Json
 from .._submittable import Submittable
-
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
 
 _IN_A_ZONE = ("cron", "calendars", "only_workdays")
 

@@ -1,7 +1,5 @@
 """Sends Django's signals from a worker's events. Each `task_started` is followed by one `task_finished`."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import socket
@@ -31,7 +29,7 @@ _current: ContextVar[tuple[Json, TaskResult]] = ContextVar("taskd result")
 
 def send_started(result: TaskResult) -> None:
     now = timezone.now()
-    status = framework_of(result.task).status("RUNNING")
+    status = framework_of(result.task).Status.RUNNING
     update(result, status=status, started_at=result.started_at or now, last_attempted_at=now)
     framework_of(result.task).task_started.send_robust(type(result.task.get_backend()), task_result=result)
 
@@ -46,7 +44,7 @@ def send_finished(result: TaskResult, event: Event, detail: Any, *, is_final: bo
     elif is_final:
         add_stop(result, detail)
     status = "SUCCESSFUL" if event == "completed" else "FAILED" if is_final else "READY"
-    update(result, status=framework.status(status), finished_at=timezone.now() if is_final else None)
+    update(result, status=framework.Status[status], finished_at=timezone.now() if is_final else None)
     send = functools.partial(framework.task_finished.send_robust, type(result.task.get_backend()), task_result=result)
     _while_handling(detail, send) if event == "failed" else send()
 

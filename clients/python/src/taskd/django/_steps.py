@@ -1,7 +1,5 @@
 """Refuses a step inside a transaction. A rollback would undo the step's writes, but the step would stay finished."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 from collections.abc import AsyncIterator, Iterable

@@ -1,7 +1,5 @@
 """Submits the tasks of a backend that has no outbox."""
 
-from __future__ import annotations
-
 import math
 import time
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The arguments and values of Django's tasks, and how one is called."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
@@ -125,7 +123,8 @@ def _for_each(
         by_position, by_name = _slots(task.func, task.takes_context, len(args), tuple(kwargs))
     except TypeError as error:
         raise TypeError(f"{task.module_path}: {error}") from None
-    return list(map(change, args, by_position)), {name: change(each, by_name[name]) for name, each in kwargs.items()}
+    changed = list(map(change, args, by_position, strict=False))
+    return changed, {name: change(each, by_name[name]) for name, each in kwargs.items()}
 
 
 @functools.lru_cache(1_024)

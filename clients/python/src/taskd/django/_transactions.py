@@ -1,7 +1,5 @@
 """Holds a submit back until the transactions of the calling thread have committed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

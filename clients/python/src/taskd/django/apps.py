@@ -1,5 +1,4 @@
 import importlib
-import importlib.util
 
 from django.apps import AppConfig
 
@@ -10,5 +9,4 @@ class TaskdConfig(AppConfig):
 
     def ready(self) -> None:
         # Django checks its backends only if something has imported the framework before.
-        if name := next(filter(importlib.util.find_spec, ("django.tasks", "django_tasks")), None):
-            importlib.import_module(f"{name}.checks")
+        importlib.import_module("django.tasks.checks")

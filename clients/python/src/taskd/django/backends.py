@@ -1,7 +1,5 @@
 """Backends for Django's Tasks framework, and for the package django-tasks."""
 
-from __future__ import annotations
-
 import bisect
 import contextlib
 import copy
@@ -13,11 +11,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from inspect import iscoroutinefunction
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from asgiref.sync import async_to_sync
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
+from django.tasks.backends.base import BaseTaskBackend
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
@@ -45,11 +44,6 @@ from ._steps import guard_steps
 from ._submits import EXTRA_SECONDS, Ready, Submitter, key_is_taken
 from ._tasks import Task, TaskResult, arguments_of, call, checked_value, schema_of
 from ._transactions import after_commit, must_wait, pending_result
-
-if TYPE_CHECKING:
-    from django.tasks.backends.base import BaseTaskBackend
-else:
-    BaseTaskBackend = frameworks()[0].BaseTaskBackend
 
 __all__ = ["ImmediateBackend", "TaskdBackend", "submission"]
 
@@ -148,7 +142,7 @@ def _hold(result: TaskResult, submit: Callable[[], None]) -> None:
             text = "the task %s with the id %s %s: its transaction is committed, but its submit has failed: %s"
             logger.exception(text, result.task.module_path, result.id, fate, error)
             add_error(result, error)
-            update(result, status=framework_of(result.task).status("FAILED"))
+            update(result, status=framework_of(result.task).Status.FAILED)
 
     after_commit(result, submit_or_log)
 
@@ -182,18 +176,14 @@ class _Backend(BaseTaskBackend):
     def _has_outbox(self) -> bool:
         return self.options.get("outbox") not in (None, False)
 
-    def _commits_first(self, task: Task) -> bool:
-        own = getattr(task, "enqueue_on_commit", None)  # only in django-tasks 0.9
-        chosen = self.options.get("on_commit") if own is None else own
+    @property
+    def _commits_first(self) -> bool:
+        chosen = self.options.get("on_commit")
         return self._has_outbox or (self._waits_by_default if chosen is None else bool(chosen))
 
     def _enqueued(self, result: TaskResult, created: datetime | None = None) -> None:
         update(result, enqueued_at=created or timezone.now())
         framework_of(result.task).task_enqueued.send(type(self), task_result=result)
-
-    def save_metadata(self, result_id: str, metadata: object) -> None:
-        """Only django-tasks 0.11 has this."""
-        raise NotImplementedError("taskd stores no metadata: use context.taskd.progress or context.taskd.emit")
 
 
 class TaskdBackend(_Backend):
@@ -241,7 +231,7 @@ class TaskdBackend(_Backend):
         run = _submission(task, arguments := arguments_of(task, args, kwargs), self)
         if self.outbox:
             return self._store(self.outbox, task, run)
-        if not (self._commits_first(task) and must_wait()):
+        if not (self._commits_first and must_wait()):
             result = new_result(task, "", arguments.json)
             self._enqueued(result, self._submitter.submit(self._client, result, self._ready(run)))
             return result
@@ -331,7 +321,7 @@ class ImmediateBackend(_Backend):
         self.validate_task(task)
         arguments = arguments_of(task, args, kwargs)
         result = new_result(task, str(uuid.uuid4()), arguments.json)
-        if self._commits_first(task) and must_wait():
+        if self._commits_first and must_wait():
             after_commit(result, functools.partial(self._execute, result, arguments))
         else:
             self._execute(result, arguments)

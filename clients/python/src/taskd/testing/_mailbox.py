@@ -1,7 +1,5 @@
 """Stands in for the scheduler's mailbox of a run: its signals, replies and statuses. They outlast a restart."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any

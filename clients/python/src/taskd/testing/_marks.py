@@ -1,7 +1,5 @@
 """Keeps the steps and calls that have an undo, as the server does in src/model/marks.ts and child-work.ts."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Stands in for the server: keeps the steps of one run in memory, with a time of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import json
@@ -12,7 +10,7 @@ import time
 import uuid
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar, copy_context
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple, cast
 
 from .._error_fields import error_fields
@@ -65,7 +63,7 @@ class MemoryRun:
     ) -> None:
         start_ms = time.time_ns() // 1_000_000
         self._fields = {"app": "test", "job": None, "deadline": None, "leaseToken": 1, **fields}
-        self._fields["created"] = datetime.fromtimestamp(start_ms / 1000, timezone.utc).isoformat()
+        self._fields["created"] = datetime.fromtimestamp(start_ms / 1000, UTC).isoformat()
         self._children, self._cancel, self._payments = children, cancel, payments
         self._sent_value = sent_value
         self._now_ms, self._start_ms, self._finish_within_ms = 0.0, start_ms, finish_within_ms
@@ -191,7 +189,7 @@ class MemoryRun:
         return self._add(operation, body)
 
     def _time_at(self, at_ms: float) -> str:
-        return datetime.fromtimestamp((self._start_ms + at_ms) / 1000, timezone.utc).isoformat()
+        return datetime.fromtimestamp((self._start_ms + at_ms) / 1000, UTC).isoformat()
 
     def _cancel_part(self, body: Json) -> Json:
         name = entry_in(body)

@@ -1,7 +1,5 @@
 """Tells before a deploy which unfinished runs the new code would not fit. The server has the rule."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import contextlib
@@ -9,7 +7,7 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, cast
 from urllib.parse import quote
 
@@ -139,7 +137,7 @@ class _DryLease(Lease):
         if operation in ("steps", "sleeps", "waits", "calls", "statuses", "replies"):
             return self._stored(operation, body)
         if operation == "times":
-            return self._stored(operation, body) | {"ended": datetime.now(timezone.utc).isoformat()}
+            return self._stored(operation, body) | {"ended": datetime.now(UTC).isoformat()}
         if operation == "cancels":
             return self._stored(operation, body) | {"kind": body["kind"], "state": "cancelled", "isOwnCancel": True}
         return {"mayBegin": False, "mustLeave": True, "roomBytes": sys.maxsize}

@@ -1,7 +1,5 @@
 """Records the payments of a test. Each budget exists and has room."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Executes a processor until its run ends, as a worker would."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools
@@ -10,7 +8,7 @@ import queue
 import threading
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any, NoReturn, TypedDict, TypeVar
+from typing import Any, NoReturn, TypedDict, Unpack
 
 from .._errors import InvalidRequest
 from .._execution import perform
@@ -27,13 +25,9 @@ from ._marks import Problem, UndoIncomplete
 from ._memory import Children, MemoryLease, MemoryRun, child_runs
 from ._payments import MemoryPayments
 
-if TYPE_CHECKING:
-    from typing_extensions import Unpack
-
 _EXECUTIONS_MAX = 1_000
 _RESTARTS_MAX = 10_000
 
-T = TypeVar("T")
 Start = Callable[[Job], None]
 
 
@@ -115,7 +109,7 @@ async def arun_batch(
         return await _run_batch(processor, items, options, threads.start)
 
 
-def _on_this_thread(run: Callable[[Start], Coroutine[Any, Any, T]]) -> T:
+def _on_this_thread[T](run: Callable[[Start], Coroutine[Any, Any, T]]) -> T:
     jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
     ended: Future[T] = start_daemon("taskd test", lambda: asyncio.run(run(jobs.put)))
     ended.add_done_callback(lambda _: jobs.put(None))

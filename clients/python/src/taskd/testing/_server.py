@@ -1,22 +1,17 @@
 """Starts the test server of the npm package."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket
 import subprocess
 import threading
-from typing import TYPE_CHECKING
+from typing import Self
 
 from .._errors import TaskdError
 from .._model import Duration, milliseconds
 from .._outbox.relay import Relay
 from .._server_programs import TEST_SERVER, find
 from .._worker import Worker
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 # Answers the start and each line of milliseconds with an error's text, or with "". Ends with its input.
 _SCRIPT = """

@@ -44,7 +44,7 @@ def decline(message: str) -> None:
 
 @task(attempts_max=1)
 def decline_all() -> None:
-    raise ExceptionGroup("all", [Declined()])  # type: ignore[name-defined]  # noqa: F821
+    raise ExceptionGroup("all", [Declined()])
 
 
 class Change(BaseModel):

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import functools
 from argparse import ArgumentParser
 from collections.abc import Callable, Container
