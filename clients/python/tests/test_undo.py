@@ -1,12 +1,11 @@
 """Undoing and time limits with asyncio and with threads. test/stories has the rules that all hosts share."""
 
 import asyncio
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 from conftest import Taskd, until
@@ -14,6 +13,9 @@ from simulated import FakeServer, execute, raising, run
 
 import taskd
 from taskd.testing import UndoIncomplete, run_processor
+
+if TYPE_CHECKING:
+    from fractions import Fraction
 
 MARKED = {"index": 0, "idempotencyKey": "marked"}
 NO = taskd.NonRetryable("no")
@@ -62,6 +64,21 @@ def test_the_forms_of_an_undo(is_async: bool) -> None:
     with pytest.raises(taskd.NonRetryable):
         run_processor(awaiting if is_async else plain)
     assert got == [7, (Decimal("4.50"), 36), (Decimal("4.50"), 36), Decimal("4.50")]
+
+
+def test_an_undo_may_name_a_type_that_only_a_type_checker_imports() -> None:
+    undone: list[object] = []
+
+    def refund(charge: Fraction | int) -> None:
+        undone.append(charge)
+
+    def work(ctx: taskd.Context) -> None:
+        ctx.step("charge", lambda _: 7, undo=refund)
+        raise NO
+
+    with pytest.raises(taskd.NonRetryable):
+        run_processor(work)
+    assert undone == [7]
 
 
 @pytest.mark.parametrize(
@@ -130,7 +147,6 @@ def test_the_kit_undoes_a_task_after_its_time_and_a_child_after_its_failure() ->
     assert undone == ["seat", "room"]
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="no TaskGroup")
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_a_group_does_not_cancel_a_slow_branch_before_its_step(is_stored: bool) -> None:
     undone: list[str] = []
@@ -140,7 +156,7 @@ def test_a_group_does_not_cancel_a_slow_branch_before_its_step(is_stored: bool) 
             await asyncio.sleep(0.3 if ctx.raw["isCancelled"] else 0)
             await ctx.step("room", lambda _: "room", undo=undone.append)
 
-        async with vars(asyncio)["TaskGroup"]() as group:
+        async with asyncio.TaskGroup() as group:
             group.create_task(book())
             group.create_task(ctx.step("confirm", raising(NO if is_stored else OSError(), 0.05)))
 

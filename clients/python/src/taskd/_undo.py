@@ -1,12 +1,11 @@
 """The `undo` that a step or a call declares."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from ._annotations import signature_of
 from ._errors import InvalidRequest
 from ._payloads import Payload
 from ._retry import Retry, checked_retry
@@ -51,7 +50,7 @@ def declared_undo(
 def _takes_key(name: str, function: Callable[..., object]) -> bool:
     """A second parameter with a default gets the key only by its name, so that `lambda room, item=item: …` works."""
     try:
-        signature = inspect.signature(function)
+        signature = signature_of(function)
     except ValueError:  # Some built-in functions have none.
         return False
     if _accepts(signature, 1):
