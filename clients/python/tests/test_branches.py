@@ -120,6 +120,7 @@ def test_a_heartbeat_is_cancelled_at_once_on_a_loop_with_its_own_factory() -> No
 
 
 @JOINS
+@pytest.mark.lingers
 def test_eager_tasks_are_branches_too(join: Any) -> None:
     async def work(ctx: taskd.AsyncContext) -> None:
         if ctx.run_id == "0:1":
