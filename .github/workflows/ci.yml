@@ -15,12 +15,7 @@ concurrency:
 
 jobs:
   test:
-    name: npm test on Node.js ${{ matrix.node }}
-    strategy:
-      fail-fast: false
-      matrix:
-        # The wheel taskd-server brings Node.js 24.
-        node: [24, 26]
+    name: npm test
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
@@ -29,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - run: npm test
 

@@ -12,20 +12,20 @@ function create(folder: string, ...argv: string[]): Promise<string> {
   return run(folder, 'micromamba', 'create', '-y', '--no-pyc', '-p', join(folder, 'env'), ...channel, ...argv);
 }
 
-async function askVersion(folder: string, name: string, range: string): Promise<void> {
-  const plan = JSON.parse(await create(folder, '--dry-run', '--json', name + range));
+async function askVersion(folder: string, name: string): Promise<void> {
+  const plan = JSON.parse(await create(folder, '--dry-run', '--json', name));
   const packages: { name: string; version: string }[] = plan.actions.LINK;
   const own = join(folder, randomUUID());
   writeFileSync(own, packages.find((each) => each.name === name)!.version);
   renameSync(own, join(folder, 'version'));
 }
 
-/** The newest version of a package within a range such as `=3.10`. Asks conda-forge once a day, if it can be reached. */
-export async function newestVersion(name: string, range = ''): Promise<string> {
-  const folder = await cached(`${name}-version`, [range], (folder) => askVersion(folder, name, range));
+/** The newest version of a package. Asks conda-forge once a day, if it can be reached. */
+async function newestVersion(name: string): Promise<string> {
+  const folder = await cached(`${name}-version`, [], (folder) => askVersion(folder, name));
   const file = join(folder, 'version');
   if (Date.now() - statSync(file).mtimeMs > dayMs) {
-    await askVersion(folder, name, range).catch((error: Error) =>
+    await askVersion(folder, name).catch((error: Error) =>
       process.stderr.write(`taskd: using the last known version of ${name}: ${error.message}\n`),
     );
   }
@@ -38,9 +38,9 @@ export async function condaForWindows(name: string, version: string): Promise<st
   return join(await cached(`${name}-windows`, [version], (folder) => create(folder, ...argv)), 'env');
 }
 
-/** Installs the newest version of a package within `range`, and returns the path of one of its programs. */
-export async function condaProgram(program: string, name: string, range = ''): Promise<string> {
-  const version = await newestVersion(name, range);
+/** Installs the newest version of a package, and returns the path of one of its programs. */
+export async function condaProgram(program: string, name: string): Promise<string> {
+  const version = await newestVersion(name);
   const folder = await cached(name, [version], (folder) => create(folder, '-q', `${name}==${version}`));
   return join(folder, 'env', 'bin', program);
 }

@@ -27,7 +27,7 @@ export function onHangup({ closed, received }: HangupListener): void {
   if (usesTerminal && early !== undefined) process.off('SIGHUP', early);
 }
 
-/** Exits by raising SIGHUP, because `process.exit` crashes in Node.js 20 once the terminal has closed. */
+/** Exits by raising SIGHUP, so that the parent sees why the process has ended. */
 export function endByHangup(): void {
   // Windows can't raise this signal. 129 is the code that shells report for it.
   if (process.platform === 'win32') process.exit(129);

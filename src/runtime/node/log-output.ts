@@ -79,9 +79,7 @@ export class LogOutput {
 function openWithoutWaiting(): number {
   // Windows has no such mode.
   if (process.platform === 'win32') return 1;
-  // `bigint` works around a bug of Node.js 24: after a plain `fstatSync` on a pipe, the next `import()` doesn't follow
-  // symbolic links.
-  if (fs.fstatSync(1, { bigint: true }).isFile()) return 1;
+  if (fs.fstatSync(1).isFile()) return 1;
   try {
     const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = fs.constants;
     return fs.openSync('/proc/self/fd/1', O_WRONLY | O_NONBLOCK | O_NOCTTY);

@@ -168,8 +168,5 @@ function importPublic(spki: Uint8Array): Promise<webcrypto.CryptoKey> {
 
 function signingKey(pem: string): Promise<webcrypto.CryptoKey> {
   const [, pkcs8 = ''] = /-----BEGIN PRIVATE KEY-----([^-]+)-----END/.exec(pem) ?? [];
-  const load = (): Promise<webcrypto.CryptoKey> =>
-    webcrypto.subtle.importKey('pkcs8', Buffer.from(pkcs8, 'base64'), algorithm, true, ['sign']);
-  // Node.js 22 can leave the error of a failed TLS handshake in OpenSSL's queue. The next import fails with it, once.
-  return load().catch(load);
+  return webcrypto.subtle.importKey('pkcs8', Buffer.from(pkcs8, 'base64'), algorithm, true, ['sign']);
 }
