@@ -48,7 +48,7 @@ t.test('HTTP jobs and alarms reach an HTTPS service through a tunnel, and verify
   };
 
   const alarm = once(service, '/alarm');
-  t.match(await run(named), { state: 'SUCCEEDED', value: { body: 'ok' } });
+  t.match(await run(named), { state: 'SUCCEEDED', error: /^$/, value: { body: 'ok' } });
   t.match(await run(unnamed), { state: 'DEAD', error: /does not match certificate/ });
   await alarm;
   t.strictSame(proxy.seen, [`CONNECT ${named}`, `CONNECT ${unnamed}`, `CONNECT ${named}`]);

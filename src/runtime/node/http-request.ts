@@ -1,7 +1,10 @@
 /** Sends one HTTP request, directly or through a proxy. Alarms, HTTP jobs, sign-in and the bucket use it. */
+import { once } from 'node:events';
 import { type Agent, type IncomingMessage, request as requestHttp, STATUS_CODES } from 'node:http';
 import { request as requestHttps } from 'node:https';
+import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
+import { TLSSocket } from 'node:tls';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import { addressAttempts } from './address-attempts.js';
@@ -55,10 +58,19 @@ export async function sendRequest(
   });
 }
 
+/** Hands a tunnel over after its handshake. Node.js drops a socket that has unread bytes when a request gets it. */
+class TunnelAgent extends HttpsProxyAgent<string> {
+  override async connect(...args: Parameters<HttpsProxyAgent<string>['connect']>): Promise<Socket> {
+    const socket = await super.connect(...args);
+    if (socket instanceof TLSSocket) await once(socket, 'secureConnect');
+    return socket;
+  }
+}
+
 /** The agent needs `signal` too: a request can't abort a connection that the agent has not yet handed over. */
 function proxyAgent({ url }: ProxyServer, isTunnel: boolean, signal: AbortSignal): Agent {
   const options = { signal, ...addressAttempts() };
-  return isTunnel ? new HttpsProxyAgent(url, options) : new HttpProxyAgent(url, options);
+  return isTunnel ? new TunnelAgent(url, options) : new HttpProxyAgent(url, options);
 }
 
 function refusal({ url, variable }: ProxyServer, status: number): Error {
