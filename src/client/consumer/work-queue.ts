@@ -470,6 +470,8 @@ export class WorkQueue<R> {
     while (taken.length < max) {
       const task = work.ready.first;
       if (task === undefined || (task.isAlone && taken.length > 0)) break;
+      // The earlier record may still fail, and must then be the first in the key's line.
+      if (task.isDelayed && task.state === TaskState.READY && this.#sharesKey(task, taken)) break;
       work.ready.shift();
       if (task.state !== TaskState.READY) continue;
       if (work.barrier !== undefined && task.offset > work.barrier) {
@@ -490,6 +492,11 @@ export class WorkQueue<R> {
       if (task.isAlone) break;
     }
     return work.wasBlocked ? taken.sort(byOffset) : taken;
+  }
+
+  #sharesKey(task: Task<R>, others: readonly Task<R>[]): boolean {
+    const key = this.#keyOf(task.record!);
+    return key !== undefined && others.some(({ record }) => this.#keyOf(record!) === key);
   }
 
   #park(task: Task<R>): void {

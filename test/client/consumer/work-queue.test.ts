@@ -270,6 +270,8 @@ t.test(
             const task = queue.add(work, offset, 1, { key, offset })!;
             if (!isResumed) return task;
             queue.resume(task, task.record!, true);
+            // It has started at an earlier consumer.
+            started.add(task);
             delayed.push(task);
             return task;
           });
@@ -318,3 +320,22 @@ t.test(
     );
   },
 );
+
+t.test('a resumed record waits for an earlier one of its key, which then fails', (t) => {
+  const queue = new WorkQueue<Record>({ keyOf, order: 'partition', concurrency: 1, batchRecords: 4 });
+  const work = queue.open(1, 0, 0);
+  const earlier = queue.add(work, 0, 1, { key: 'a', offset: 0 })!;
+  const resumed = queue.add(work, 1, 1, { key: 'a', offset: 1 })!;
+  queue.resume(resumed, resumed.record!, true);
+  const call = queue.next();
+  queue.block(earlier);
+  queue.putBack(call, new Map([[earlier, { record: earlier.record!, isDelayed: true }]]));
+  queue.retry([resumed]);
+  t.same(queue.next(), []);
+  queue.retry([earlier]);
+  t.same(
+    queue.next().map(({ offset }) => offset),
+    [0, 1],
+  );
+  t.end();
+});
