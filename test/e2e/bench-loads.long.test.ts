@@ -159,7 +159,8 @@ t.test('on a system without /proc, each load measures its own servers, and leave
     await expectEnd(t, program, 0, loads[name].figure);
     t.notMatch(program.lastLines.join('\n'), /NaN|serverCpu|cpuUsPerRun/);
     t.same(
-      readdirSync(TMPDIR).filter((file) => file.startsWith('taskd-')),
+      // The cache of compiled code is meant to stay.
+      readdirSync(TMPDIR).filter((file) => /^taskd-(?!compiled-)/.test(file)),
       [],
       name,
     );

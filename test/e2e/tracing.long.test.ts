@@ -1,4 +1,4 @@
-/** Installs the packed file beside the newest OpenTelemetry SDK for this Node.js, which npm chooses by `engines`. */
+/** Installs the packed file beside the newest OpenTelemetry SDK. */
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,12 +9,16 @@ import { npm, pack } from '../support/packed.js';
 import t from '../support/tap.js';
 
 const program = `
-const sdk = require('@opentelemetry/sdk-trace-node');
+const sdk = require('@opentelemetry/sdk-trace');
+const { AsyncLocalStorageContextManager } = require('@opentelemetry/context-async-hooks');
+const { W3CTraceContextPropagator } = require('@opentelemetry/core');
 const { HttpInstrumentation } = require('@opentelemetry/instrumentation-http');
-const { trace } = require('@opentelemetry/api');
+const { context, propagation, trace } = require('@opentelemetry/api');
 const exporter = new sdk.InMemorySpanExporter();
-const provider = new sdk.NodeTracerProvider({ spanProcessors: [new sdk.SimpleSpanProcessor(exporter)] });
-provider.register();
+const provider = new sdk.TracerProvider({ spanProcessors: [new sdk.SimpleSpanProcessor({ exporter })] });
+trace.setGlobalTracerProvider(provider);
+context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+propagation.setGlobalPropagator(new W3CTraceContextPropagator());
 new HttpInstrumentation();
 const { createServer } = require('node:http');
 const { TaskdClient } = require('taskd/client');
@@ -52,7 +56,9 @@ t.test("one trace leads from an HTTP request through a flow's steps and child", 
     npm(folder, 'install', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund', ...names);
   const [packed] = await Promise.all([
     pack(folder),
-    install('@opentelemetry/sdk-trace-node', '@opentelemetry/instrumentation-http'),
+    install(
+      ...['sdk-trace', 'context-async-hooks', 'core', 'instrumentation-http'].map((name) => `@opentelemetry/${name}`),
+    ),
   ]);
   await install(`./${packed}`);
   t.equal(

@@ -11,7 +11,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import { createRequire, register, syncBuiltinESMExports } from 'node:module';
+import { createRequire, registerHooks, syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
 
 // biome-ignore lint/suspicious/noExplicitAny: the wrappers pass on the arguments of many different functions
@@ -198,6 +198,6 @@ const replaced: Record<string, string> = {
     'node:fs': asModule(`export default windowsFs; export const { ${Object.keys(fs)} } = windowsFs`),
   }),
 };
-register(
-  asModule(`export const resolve = (name, from, next) => next(${JSON.stringify(replaced)}[name] ?? name, from)`),
-);
+registerHooks({
+  resolve: (name, from, next) => next((from.conditions.includes('import') && replaced[name]) || name, from),
+});
