@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
+import { until } from '../../scripts/support/until.js';
 import { NameServerClient } from '../../src/admin/operations/name-servers.js';
 import { MetricSet } from '../../src/base/counters.js';
 import { silentLogger } from '../../src/base/logger.js';
@@ -247,7 +248,10 @@ t.test('the example in docs/guide/consuming.md works', async (t) => {
     t.equal((await taskctl('produce', 'orders', value, '--key', 'customer-7')).code, 0);
   }
   await billed;
-  t.match(await json('dlq', 'ls', '--group', 'billing'), [{ topic: 'orders', lastError: 'a negative amount' }]);
+  // The second order has the same key, so it is handled only now.
+  const dead = async () => (await json('dlq', 'ls', '--group', 'billing')) as unknown[];
+  await until('it has a dead record', async () => (await dead()).length > 0);
+  t.match(await dead(), [{ topic: 'orders', lastError: 'a negative amount' }]);
   t.equal((await consumer.stop('SIGTERM')).code, 0);
   t.match(await json('groups', 'describe', 'billing'), { state: 'EMPTY', lag: 0 });
 });
