@@ -470,7 +470,7 @@ export class WorkQueue<R> {
     while (taken.length < max) {
       const task = work.ready.first;
       if (task === undefined || (task.isAlone && taken.length > 0)) break;
-      // The earlier record may still fail, and must then be the first in the key's line.
+      // Don't park a record while an earlier one of its key is in this batch. If that one fails, it must come first.
       if (task.isDelayed && task.state === TaskState.READY && this.#sharesKey(task, taken)) break;
       work.ready.shift();
       if (task.state !== TaskState.READY) continue;

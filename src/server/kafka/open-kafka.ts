@@ -15,7 +15,17 @@ import { LoginTokens } from './login-tokens.js';
 import { commandSource, issuerSource } from './token-sources.js';
 import { type KafkaUrl, passwordRemedy, passwordVariable } from './url-parts.js';
 
-const library = '@platformatic/kafka';
+/** Version 1 of the library lacks this entry point. */
+function checkLibrary(): void {
+  try {
+    import.meta.resolve('@platformatic/kafka/apis');
+  } catch (cause) {
+    const needed = '@platformatic/kafka@2.20.0';
+    const remedy = `run "npm install ${needed}" where taskd is installed, with -g if taskd is global`;
+    const message = `taskd needs the package ${needed} for Kafka, which is missing or older: ${remedy}`;
+    throw new TaskdError(ErrorCode.NOT_FOUND, message, { cause });
+  }
+}
 
 /**
  * Returns a `KafkaCluster` that is not connected yet. If Kafka is unavailable, the cluster's methods `connect` and
@@ -28,13 +38,8 @@ export async function kafkaCluster(
   environment: Environment,
 ): Promise<KafkaCluster> {
   const settings = kafkaSettings(runtime, url, environment);
-  const { KafkaCluster } = await import('./kafka-cluster.js').catch((error: NodeJS.ErrnoException) => {
-    // An old version of the library lacks one of its entry points.
-    const isMissing = error.code === 'ERR_MODULE_NOT_FOUND' && error.message.includes(library);
-    if (!isMissing && error.code !== 'ERR_PACKAGE_PATH_NOT_EXPORTED') throw error;
-    const remedy = `run "npm install ${library}@2.20.0" where taskd is installed, with -g if taskd is global`;
-    throw new TaskdError(ErrorCode.NOT_FOUND, `taskd needs the package ${library} for Kafka: ${remedy}`);
-  });
+  checkLibrary();
+  const { KafkaCluster } = await import('./kafka-cluster.js');
   // The Kafka library takes no socket options, so change the default. Only taskd's own programs run this code.
   setDefaultAutoSelectFamilyAttemptTimeout(addressAttempts().autoSelectFamilyAttemptTimeout);
   return new KafkaCluster(runtime, settings, waitMs);
