@@ -88,8 +88,10 @@ export const replayRulesConversations = 34;
 export const replayRulesDefaults = 35;
 /** A change of a budget, a calendar or an app's limits may name the version that it replaces. */
 export const replayRulesConsole = 36;
+/** Mends outcomes that were wrong in rare cases. See `Acquire.rules`. */
+export const replayRulesOutcomes = 37;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */
 export const replayRulesFloor: number = replayRulesCentre;
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesConsole;
+export const replayRulesNewest: number = replayRulesOutcomes;
