@@ -16,6 +16,19 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
+export function isTextList(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every((each) => typeof each === 'string');
+}
+
+/** The fields of a JSON object. Any other text has none. */
+export function fieldsInJson(json: string): Readonly<Record<string, unknown>> {
+  try {
+    return Object(JSON.parse(json));
+  } catch {
+    return {};
+  }
+}
+
 /** Returns a copy of `fields` with only those that pass `isKept`. */
 export function fieldsWhere<V>(
   fields: Readonly<Record<string, V>>,

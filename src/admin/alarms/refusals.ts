@@ -1,4 +1,5 @@
 /** Reads the answers of receivers. DingTalk, Feishu and WeCom answer 200 even on failure, with a code in the body. */
+import { fieldsInJson } from '../../base/objects.js';
 import { retryAfterMs } from '../../runtime/node/retry-after.js';
 import type { HttpReceiver } from './http-formats.js';
 
@@ -69,7 +70,7 @@ export function refusalIn({ type }: HttpReceiver, { status, text, retryAfter }: 
   if (askedMs !== undefined) return new Refusal('rate', plain, askedMs);
   if (type === 'webhook') return isAccepted ? undefined : new Refusal('passing', plain);
   if (status === 429) return new Refusal('rate', plain, minuteMs);
-  const fields = fieldsIn(text);
+  const fields = fieldsInJson(text);
   if (type === 'slack') return slackRefusal(status, text, fields);
   // `StatusCode` is the older name of Feishu's `code`.
   const given = type === 'feishu' ? (fields['code'] ?? fields['StatusCode']) : fields['errcode'];
@@ -97,12 +98,4 @@ function slackRefusal(status: number, text: string, fields: Record<string, unkno
 export function mailRefusal(error: Error & { responseCode?: number; code?: string }): Refusal {
   if ((error.responseCode ?? 0) < 500) return new Refusal('passing', error.message);
   return new Refusal(error.code === 'EMESSAGE' ? 'content' : 'setup', error.message);
-}
-
-function fieldsIn(text: string): Record<string, unknown> {
-  try {
-    return Object(JSON.parse(text));
-  } catch {
-    return {};
-  }
 }

@@ -6,10 +6,11 @@ import { doubledMs } from '../../base/doubling.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { loggedText } from '../../base/logged-error.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
+import { fieldsInJson } from '../../base/objects.js';
 import { elapsedMs, type Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { failAfter } from '../../runtime/waiting.js';
-import { fieldsOf, type TokenSource } from './token-sources.js';
+import type { TokenSource } from './token-sources.js';
 
 export interface LoginToken {
   readonly value: string;
@@ -110,7 +111,7 @@ export class LoginTokens {
       return temporary(`${this.#source.name} gave no token within ${fetchMs / 1000} s: check it, and the network`);
     });
     const nowMs = elapsedMs(clock);
-    const { exp } = fieldsOf(Buffer.from(value.split('.')[1] ?? '', 'base64url').toString());
+    const { exp } = fieldsInJson(Buffer.from(value.split('.')[1] ?? '', 'base64url').toString());
     const statedMs = lifetimeMs === undefined ? nowMs + 1000 * Number(exp) - clock.wallMs() : beganMs + lifetimeMs;
     // If a new token seems to have expired, this machine's clock may be wrong. Let Kafka decide.
     const expiresMs = statedMs > nowMs ? statedMs : Number.POSITIVE_INFINITY;

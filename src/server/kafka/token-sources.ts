@@ -4,6 +4,7 @@
  */
 import type { Readable } from 'node:stream';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { fieldsInJson } from '../../base/objects.js';
 import { ProxyError, sendRequest } from '../../runtime/node/http-request.js';
 import { Proxies } from '../../runtime/node/proxies.js';
 import { startShellCommand } from '../../runtime/node/shell-command.js';
@@ -105,21 +106,12 @@ export function commandSource(command: string, env: Environment): TokenSource {
 
 /** Returns a field of a JSON object if it is an error code such as `invalid_client`, which is safe to show. */
 export function codeIn(json: string, field: string): string | undefined {
-  const code = fieldsOf(json)[field];
+  const code = fieldsInJson(json)[field];
   return typeof code === 'string' && /^[a-z]{1,20}(?:_[a-z]{1,20}){1,3}$/.test(code) ? code : undefined;
 }
 
-/** The fields of a JSON object. Any other text has none. */
-export function fieldsOf(json: string): Readonly<Record<string, unknown>> {
-  try {
-    return Object(JSON.parse(json));
-  } catch {
-    return {};
-  }
-}
-
 function tokenInJson(json: string): IssuedToken | undefined {
-  const { access_token: value, expires_in: seconds } = fieldsOf(json);
+  const { access_token: value, expires_in: seconds } = fieldsInJson(json);
   if (typeof value !== 'string' || !bearerToken.test(value)) return undefined;
   // Some issuers send the number as a string.
   return { value, lifetimeMs: Number(seconds) > 0 ? 1000 * Number(seconds) : undefined };

@@ -10,6 +10,7 @@ import { SignJWT } from 'jose/jwt/sign';
 import { jwtVerify } from 'jose/jwt/verify';
 import { ErrorCode, invalid, Retry, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
+import { isTextList } from '../../base/objects.js';
 import { isSignInId } from '../../base/sign-in-ids.js';
 import { upgradeIncomplete } from '../../link/rules-wait.js';
 import { ownRelease, type Release } from '../../model/releases.js';
@@ -143,10 +144,6 @@ export function checkGrant(name: string, rights: readonly string[]): void {
 export function checkKnownTo(release: Release, rights: readonly string[]): void {
   const unknown = release.rules < replayRulesConsole ? rights.find((right) => right.startsWith('read:')) : undefined;
   if (unknown !== undefined) throw invalid(upgradeIncomplete(ownRelease, `the right ${unknown}`).message);
-}
-
-function isTextList(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every((each) => typeof each === 'string');
 }
 
 function refused(message: string): TaskdError {

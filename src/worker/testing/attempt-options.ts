@@ -1,5 +1,6 @@
 /** The options of `runProcessor`, and their checks. */
 import { invalid } from '../../base/errors.js';
+import { isRecord } from '../../base/objects.js';
 import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { BudgetOptions } from '../../model/budgets.js';
@@ -129,7 +130,7 @@ export function checkAttemptOptions(options: AttemptOptions): void {
   checkedLabels(options.labels ?? {});
   const { retries, budgets = {}, drive } = options;
   checkBoolean(retries, 'retries');
-  if (!isTable(budgets)) throw invalid(`budgets is ${shown(budgets)}: give an object with the limits of each budget`);
+  if (!isRecord(budgets)) throw invalid(`budgets is ${shown(budgets)}: give an object with the limits of each budget`);
   if (drive === undefined) return;
   if (typeof drive !== 'function') throw invalid(`drive is ${shown(drive)}: give async (run) => { … }`);
   if (retries === false) throw invalid('drive needs a run that goes on after a failure: leave out retries');
@@ -142,11 +143,7 @@ function checkStepOptions({ signals = [], children = {} }: AttemptOptions): void
     if (typeof signal.name !== 'string') throw invalid(`a signal's name is ${shown(signal.name)}: give a text`);
     checkInteger(signal.afterMs, 'afterMs', 0, Number.MAX_SAFE_INTEGER);
   }
-  if (!isTable(children)) {
+  if (!isRecord(children)) {
     throw invalid(`children is ${shown(children)}: give an object with a function or a result for each processor`);
   }
-}
-
-function isTable(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -10,6 +10,7 @@
  * day-choice.ts decides which entries are days off.
  */
 
+import { isTextList } from '../../../base/objects.js';
 import { calendarDay, dayWords } from '../../../base/typed-dates.js';
 import { dayMs } from '../../../base/typed-numbers.js';
 import { calendarDaysMax } from '../../../model/policy-rules.js';
@@ -70,8 +71,6 @@ const dateNames = ['date', 'datum', 'fecha', 'startdate', 'dtstart', 'start'];
 const noDate = 'it has no date: give it the field "date"';
 
 const shown = (value: unknown): string => cut(jsonText(value ?? null).slice(0, 80), 40);
-const isTextList = (value: unknown): value is string[] =>
-  Array.isArray(value) && value.every((each) => typeof each === 'string');
 const dayAt = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 
 /** Returns YYYY-MM-DD or MM-DD, or undefined if `value` is no date. */

@@ -8,9 +8,9 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { StoppedFolder } from '../../../storage/log/data-folder.js';
 import { type Fault, goodBatches } from '../../../storage/log/examination.js';
 import { InputError } from '../../../text/input-error.js';
-import { utf8Text } from '../../../text/json.js';
 import type { Output, Sink } from '../../../text/output.js';
 import { parsePath } from '../../../text/paths.js';
+import { bytesJson } from '../../../text/record-format.js';
 import { plainText } from '../../../text/typed-text.js';
 import { ExitCode } from '../../exit-codes.js';
 import { type ExaminedLog, examineLogs, goodRecords, nameOf, withLockedFolder } from '../offline-logs.js';
@@ -272,13 +272,7 @@ const gapLine = ({ from, to }: { from: number; to: number }): string => `${JSON.
 
 function recordLine(record: StoredRecord, timestampMs: number): string {
   const { offset, key, value, headers, type } = record;
-  const named = headers.map((header) => [header.name, text(header.value)]);
-  const fields = { offset, timestampMs, key: text(key), value: text(value), headers: named, type };
+  const named = headers.map((header) => [header.name, bytesJson(header.value)]);
+  const fields = { offset, timestampMs, key: bytesJson(key), value: bytesJson(value), headers: named, type };
   return `${JSON.stringify(fields)}\n`;
-}
-
-/** Converts bytes to a JSON value: a string if they are valid UTF-8, otherwise `{ base64 }`. Undefined becomes null. */
-function text(bytes: Uint8Array | undefined): unknown {
-  if (bytes === undefined) return null;
-  return utf8Text(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
 }
