@@ -37,8 +37,7 @@ export class DelayedRecords {
   allowedLateMs = 3_000;
   /** When the broker was last started. */
   startedMs = 0;
-  /** The topic `doomed` is deleted between these two times. */
-  deletedFromMs: number = Number.POSITIVE_INFINITY;
+  /** The topic `doomed` is deleted by this time. */
   deletedToMs: number = Number.POSITIVE_INFINITY;
   stored = 0;
   unknown = 0;

@@ -202,7 +202,6 @@ export class Delayed {
   async #delete(kit: ClientKit, afterMs: number): Promise<void> {
     const { clock } = kit.runtime;
     await elapse(clock, afterMs);
-    this.records.deletedFromMs = clock.wallMs();
     await kit.topics.ask(deleteTopic, { name: 'doomed' }).catch((error) => {
       // NOT_FOUND means that an earlier attempt has deleted the topic, but its answer was lost.
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;

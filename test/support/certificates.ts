@@ -6,7 +6,7 @@ import * as x509 from '@peculiar/x509';
 x509.cryptoProvider.set(webcrypto as never);
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const dayMs = 86_400_000;
-export const serverUsage = '1.3.6.1.5.5.7.3.1';
+const serverUsage = '1.3.6.1.5.5.7.3.1';
 export const clientUsage = '1.3.6.1.5.5.7.3.2';
 
 interface Issued {

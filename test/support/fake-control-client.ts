@@ -117,7 +117,7 @@ export const logLines: readonly RunLogLine[] = [
   { timeMs: nowMs + 5, attempt: 2, source: 'progress', text: 'half', progress: 0.5 },
 ];
 
-export const billing: GroupDescription = {
+const billing: GroupDescription = {
   name: 'billing',
   state: 'STABLE',
   assignor: 'sticky',
@@ -166,7 +166,7 @@ const failureGroup = {
   ...{ count: 2, isPartial: false, firstMs: nowMs - 9_000, lastMs: nowMs - 4_500 },
 };
 
-export const alarms: AlarmList = {
+const alarms: AlarmList = {
   alarms: [
     {
       ...{ kind: 'dead', app: 'mail', job: '', processor: 'send', run: '3:17', sinceMs: nowMs - 4_500 },

@@ -48,7 +48,7 @@ export function viewOf(nodeId: string, others: readonly string[]): NameServerVie
 
 const issued = { issuedMs: Date.UTC(2029, 11, 30), expiresMs: undefined, revokedMs: undefined };
 /** One of each kind: valid, revoked, and two with the same name, of which the older one has expired. */
-export const tokens: readonly TokenView[] = [
+const tokens: readonly TokenView[] = [
   { ...issued, id: 'id-web', name: 'web', rights: ['submit:mail', 'view'], expiresMs: Date.UTC(2030, 0, 29) },
   { ...issued, id: 'id-ci', name: 'ci', rights: ['admin'], revokedMs: Date.UTC(2029, 11, 31) },
   { ...issued, id: 'id-two', name: 'two', rights: ['work:*'] },

@@ -7,7 +7,6 @@ import t from '../support/tap.js';
 class HandClock implements Clock {
   ms = 0.25;
   earlyMs = 0;
-  timersSet = 0;
   pending: { atMs: number; callback: () => void }[] = [];
 
   monotonicMs(): number {
@@ -17,7 +16,6 @@ class HandClock implements Clock {
     return Math.floor(this.ms);
   }
   timer(delayMs: number, callback: () => void): Timer {
-    this.timersSet++;
     const entry = { atMs: this.ms + delayMs, callback };
     this.pending.push(entry);
     return { cancel: () => void (this.pending = this.pending.filter((each) => each !== entry)) };

@@ -5,7 +5,7 @@ import { HttpProblem, problemOf, type Refused, refusedItem } from './problems.js
 /** How long a request is held if no answer is ready. */
 const heldMsMax = 5_000;
 /** Maximum number of a worker's items that are under way, or whose answers it has not fetched. */
-export const openItemsMax = 20_000;
+const openItemsMax = 20_000;
 
 export type ItemAnswer = { readonly id: number } & ({ readonly answer: unknown } | (Refused & { status: number }));
 

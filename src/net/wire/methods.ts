@@ -103,13 +103,6 @@ export const hello: MethodOf<typeof taskd.Hello, typeof taskd.HelloOk> = method(
   taskd.HelloOk,
   { role: 'none', idempotent: true, deadlineMs: 5_000 },
 );
-export const auth: MethodOf<typeof taskd.Auth, typeof taskd.AuthOk> = method(
-  0x0002,
-  'connection.auth',
-  taskd.Auth,
-  taskd.AuthOk,
-  { role: 'none', deadlineMs: 5_000 },
-);
 export const listConnections: MethodOf<typeof taskd.ListConnectionsRequest, typeof taskd.ListConnectionsResponse> =
   method(0x0003, 'connection.list', taskd.ListConnectionsRequest, taskd.ListConnectionsResponse, {
     role: 'observer',

@@ -1,7 +1,7 @@
 import { isAmple, type MemoryLimited } from '../../base/pool-sizes.js';
 import type { Clock } from '../../runtime/clock.js';
 
-export const cacheBytesMax: number = 64 * 1024 * 1024;
+const cacheBytesMax: number = 64 * 1024 * 1024;
 /** About the memory of a value's key and buffer. */
 const entryBytes = 256;
 

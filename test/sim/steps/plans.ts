@@ -24,7 +24,7 @@ const calmPlans = [
   ['calm', 'slow step', 'forever'],
 ] as const;
 
-export const pick = <T>(random: Random, items: readonly T[]): T => items[random.below(items.length)]!;
+const pick = <T>(random: Random, items: readonly T[]): T => items[random.below(items.length)]!;
 
 export const has = ({ scenes }: Plan, kind: Scene['kind']): boolean => scenes.some((scene) => scene.kind === kind);
 

@@ -88,9 +88,9 @@ export class FakeStream implements MemberStream {
 }
 
 export const topicId = 7;
-export const partitions = 4;
+const partitions = 4;
 /** The partition whose log end is unknown. */
-export const notServing = 3;
+const notServing = 3;
 const info = { topicId, name: 'orders', partitions, replicas: 1, internal: false, config: {} };
 
 const topics: GroupTopics = {

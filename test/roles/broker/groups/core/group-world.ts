@@ -18,7 +18,7 @@ import { BatchBuilder } from '../../../../../src/storage/batch/builder.js';
 import { BatchClass, headerBytes } from '../../../../../src/storage/batch/header.js';
 import { type NewRecord, readRecords, type StoredRecord } from '../../../../../src/storage/batch/record.js';
 
-export const groupName = 'g';
+const groupName = 'g';
 
 interface Push {
   readonly epoch: number;
