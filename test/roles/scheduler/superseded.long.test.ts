@@ -97,3 +97,58 @@ for (const fate of ['is dead', 'was purged', 'has caught the failure']) {
     }),
   );
 }
+
+for (const fate of ['was erased', 'was erased first', 'has expired', 'was purged long ago', 'was replayed long ago']) {
+  t.test(`a caller's replay does not recreate a superseded child that ${fate}`, (t) =>
+    onStage(
+      async ({ client, worker, elapse, outage }) => {
+        const { runs, dead, apps } = client;
+        const page = new Page();
+        const write = (version: number) => ({ processor: 'write', arguments: version, ...newest });
+        await worker({ edit: (_: unknown, { call }: ProcessorContext) => call('write', { app: 'b', ...write(1) }) });
+        await worker({ write: page.write, noop() {} }, { app: 'b' });
+        let { id } = await runs.submit('a', { processor: 'edit' });
+        await runs.result(id);
+        const child = (await dead.list('b'))[0]!.id;
+        if (fate === 'was replayed long ago') await dead.purge((await runs.result((await dead.replay(child)).id)).id);
+        if (fate === 'was erased first') await runs.erase(child);
+        page.isDown = false;
+        await runs.result((await runs.submit('b', write(2))).id);
+        if (fate === 'was erased') await runs.erase(child);
+        if (fate === 'was purged long ago') await dead.purge(child);
+        if (fate === 'has expired') await apps.setRetention('b', { failedMs: 60_000 });
+        await elapse(61_000);
+        // The wipe after an erasure makes the server start from a checkpoint.
+        for (let i = 0; i < 4; i++) await runs.erase((await runs.submit('b', { processor: 'noop' })).id);
+        await apps.wipe('b');
+        await outage(100);
+        for (let round = 0; round < 2; round++) {
+          ({ id } = await dead.replay(id));
+          t.match(await runs.result(id), { state: 'DEAD', error: /superseded by a newer run/ });
+          if (page.versions.length > 1) return;
+        }
+        await runs.result((await dead.replay(id, { fromStep: 'write' })).id);
+        t.same(page.versions, [2, 1]);
+      },
+      { endedRunsMax: fate.endsWith('long ago') ? 1 : 100 },
+    ),
+  );
+}
+
+t.test("a caller's replay recreates an erased child unless a newer run of its key is unfinished", (t) =>
+  onStage(async ({ client: { runs, dead }, worker }) => {
+    const page = new Page();
+    const write = (version: number) => ({ processor: 'write', arguments: version, ...newest });
+    await worker({ edit: (_: unknown, { call }: ProcessorContext) => call('write', write(1)), write: page.write });
+    const first = await runs.submit('a', { processor: 'edit' });
+    await runs.result(first.id);
+    await runs.erase((await dead.list('a')).find(({ id }) => id !== first.id)!.id);
+    page.isDown = false;
+    const newer = await runs.submit('a', { ...write(2), delayMs: 600_000 });
+    const { id } = await dead.replay(first.id);
+    t.match(await runs.result(id), { state: 'DEAD', error: /superseded by a newer run/ });
+    await runs.cancel(newer.id);
+    await runs.result((await dead.replay(id)).id);
+    t.same(page.versions, [1]);
+  }),
+);

@@ -15,13 +15,15 @@
  * A descendant in another app can't share a recency, because replay sees one shard. So its callers keep theirs for as long
  * as their shard remembers them, and a client asks about them before it replays that descendant.
  *
+ * A child's recency outlasts its dead letter. Otherwise the replay of its caller would create it anew, as the newest run.
+ *
  * Most runs need no recency. A run gets its own when it dies, gets a part or a child, or meets 'cancel-previous'.
  */
 
 import { flatText } from '../../../../base/flat-text.js';
 import { SetMap } from '../../../../base/set-map.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
-import { replayRulesTogether } from '../../../../model/replay-rules.js';
+import { replayRulesOutcomes, replayRulesTogether } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
 import { keyHash } from '../erasure/key-hash.js';
@@ -29,7 +31,7 @@ import type { Journals } from '../steps/journals.js';
 import type { Debounces } from './debounces.js';
 import type { RunRelations } from './part-group.js';
 import type { RunLines } from './run-lines.js';
-import { Flag, type RunTable } from './run-table.js';
+import { Flag, type RunTable, Trait } from './run-table.js';
 
 const { Overlap, RunState, StepKind } = taskd;
 const { RECENCY_DEBOUNCE, RECENCY_CANCEL_PREVIOUS, RECENCY_RIVAL } = taskd.RecencyKind;
@@ -55,12 +57,16 @@ interface Recency {
   isLost: boolean;
   /** A holder has called a child in another app or shard. */
   hasGuests: boolean;
-  /** The number of runs that have the recency. */
+  /** The number of runs that have the recency, also as a former child. */
   holders: number;
 }
 
+type Origin = Pick<taskd.Caller, 'originRun' | 'originMs'>;
+
 type Conflict = { code: 'superseded' | 'supersededByRival'; key: string } | { code: 'supersededAbove' };
 
+/** Changing it changes what old records mean. */
+const formerChildrenMax = 10_000;
 const noRecencies: readonly Recency[] = [];
 const partsOf = (scope: string): [appId: number, processor: string, key: string] => JSON.parse(scope);
 
@@ -77,6 +83,8 @@ export class Recencies {
   readonly #plainScopes = new WeakMap<Set<Recency>, string>();
   /** By the scopes of their recencies. Has at least the rows of all strays. */
   readonly #strays = new SetMap<string, number>();
+  /** The own recencies of children that have been dead letters, by `originRun`, oldest first. */
+  readonly #formerChildren = new Map<number, { readonly originMs: number; readonly recency: Recency }>();
 
   constructor(state: RecencyState) {
     this.#state = state;
@@ -95,6 +103,38 @@ export class Recencies {
   /** True if the run is superseded in its own key. */
   isSuperseded(row: number): boolean {
     return this.#of(row).some((recency) => recency.run === this.#state.runs.id.get(row) && this.#isSuperseded(recency));
+  }
+
+  /** Returns the id of the child of the call with this origin, if that has been a dead letter, and is superseded. */
+  supersededChild({ originRun, originMs }: Origin): number | undefined {
+    const former = this.#formerChildren.get(originRun);
+    return former?.originMs === originMs && this.#isSuperseded(former.recency) ? former.recency.run : undefined;
+  }
+
+  /** Call this before a dead letter loses its recencies. */
+  keepForCaller(dead: number): void {
+    const { runs, relations, rules } = this.#state;
+    const caller = relations.callers.get(dead);
+    if (caller === undefined || rules < replayRulesOutcomes || runs.hasTrait(dead, Trait.PART)) return;
+    const own = this.#of(dead).find(({ run }) => run === runs.id.get(dead));
+    if (own !== undefined) this.#keepFor(caller, own);
+  }
+
+  #keepFor({ originRun, originMs }: Origin, recency: Recency): void {
+    recency.holders++;
+    this.#dropFormerChild(originRun);
+    this.#formerChildren.set(originRun, { originMs, recency });
+    if (this.#formerChildren.size > formerChildrenMax) this.#dropFormerChild(this.#formerChildren.keys().next().value!);
+  }
+
+  #dropFormerChild(originRun: number): void {
+    const recency = this.#formerChildren.get(originRun)?.recency;
+    this.#formerChildren.delete(originRun);
+    if (recency !== undefined && --recency.holders === 0) this.#unlist(recency);
+  }
+
+  get #isEmpty(): boolean {
+    return this.#byRow.size + this.#formerChildren.size === 0;
   }
 
   /** Call this when a submitted run has cancelled its rivals. It may end before those that are still stopping. */
@@ -154,6 +194,7 @@ export class Recencies {
   /** Call this after `share`. The replay in `row` takes the place of the run in the row `former`. */
   replayed(former: number, row: number): void {
     const { id } = this.#state.runs;
+    this.keepForCaller(former);
     for (const recency of this.#of(row)) if (recency.run === id.get(former)) recency.run = id.get(row);
     this.#noteStray(row);
     this.#retire(former);
@@ -164,7 +205,7 @@ export class Recencies {
     const { runs, relations, debounces } = this.#state;
     const isDead = runs.isDeadLetter(row);
     if (isDead) this.#ensure(row);
-    if (this.#byRow.size === 0) return;
+    if (this.#isEmpty) return;
     if (isDead) this.#noteStray(row);
     if (isDead || runs.state.get(row) === RunState.SUCCEEDED) {
       this.#supersede(RECENCY_DEBOUNCE, debounces.of(row)?.scope, row);
@@ -177,7 +218,8 @@ export class Recencies {
 
   /** Call this when a run stops being a dead letter. A purged child keeps its recencies: see `Calls.earlierChild`. */
   unlisted(row: number): void {
-    if (!this.#state.relations.callers.has(row)) this.#retire(row);
+    if (this.#state.relations.callers.has(row)) this.keepForCaller(row);
+    else this.#retire(row);
   }
 
   /** For a run that can't be replayed any more. */
@@ -225,8 +267,13 @@ export class Recencies {
   }
 
   *saved(): Generator<taskd.SavedRecency.$Properties | undefined> {
-    if (!this.#hasRivals || this.#byRow.size === 0) return;
+    if (!this.#hasRivals || this.#isEmpty) return;
     const holders = new Map<Recency, number[]>();
+    const origins = new Map<Recency, Origin>();
+    for (const [originRun, { originMs, recency }] of this.#formerChildren) {
+      holders.set(recency, []);
+      origins.set(recency, { originRun, originMs });
+    }
     const rows = yield* this.#state.runs.sortedById((visit) => eachOf(this.#byRow.keys(), visit));
     yield* eachOf(rows, (row) => {
       for (const recency of this.#of(row)) {
@@ -234,11 +281,12 @@ export class Recencies {
         holders.get(recency)!.push(this.#state.runs.id.get(row));
       }
     });
-    for (const [recency, ids] of holders) yield { ...recency, holders: ids };
+    for (const [recency, ids] of holders) yield { ...recency, ...origins.get(recency), holders: ids };
   }
 
-  restore({ kind, scope, run, isLost, hasGuests, holders }: taskd.SavedRecency): void {
+  restore({ kind, scope, run, isLost, hasGuests, holders, originRun, originMs }: taskd.SavedRecency): void {
     const recency = this.#list({ kind, scope, run, isLost, hasGuests, holders: 0 });
+    if (originMs !== 0) this.#keepFor({ originRun, originMs }, recency);
     for (const id of holders) {
       const row = this.#state.runs.find(id);
       this.#hold(row, recency);
@@ -262,7 +310,7 @@ export class Recencies {
 
   *loaded(): Sliced {
     const { runs } = this.#state;
-    if (this.#byRow.size === 0) return;
+    if (this.#isEmpty) return;
     yield* runs.eachRow((row) => {
       if (runs.isLive(row)) this.#noteScopes(row);
     });

@@ -140,6 +140,7 @@ export class RunEnds {
     this.#state.progress.evict(row);
     pastAttempts.evict(row);
     relations.erase(row);
+    if (runs.isDeadLetter(row)) this.#state.recencies.keepForCaller(row);
     this.#state.recencies.release(row);
     if (this.#state.rules >= replayRulesTogether) queues.dropRoute(row);
     runs.terms.setLabels(row, []);

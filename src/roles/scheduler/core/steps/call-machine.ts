@@ -3,6 +3,7 @@ import {
   replayRulesBudgets,
   replayRulesConversations,
   replayRulesDeclarations,
+  replayRulesOutcomes,
   replayRulesTiming,
   replayRulesTogether,
 } from '../../../../model/replay-rules.js';
@@ -116,7 +117,7 @@ export class CallMachine {
     appendMs: number,
   ): boolean {
     const { runs, calls, relations, erasures, recencies, budgets, queues, rules } = this.#state;
-    if (erasures.covers(guest.appId, run)) return false;
+    if (erasures.covers(guest.appId, run) && !(isSuperseded && rules >= replayRulesOutcomes)) return false;
     if (state !== 0) {
       calls.addGuest({ ...guest, child: run, state, cause });
       this.#state.windDowns.beginLocal(run);

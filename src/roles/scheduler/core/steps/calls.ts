@@ -225,7 +225,13 @@ export class Calls {
   }
 
   /** Returns the run of this shard that a call with this origin should adopt, if any. Only for the owner's decisions. */
-  earlierChild(appId: number, { originRun, originMs }: Origin): taskd.EarlierChild.$Properties | undefined {
+  earlierChild(appId: number, origin: Origin): taskd.EarlierChild.$Properties | undefined {
+    const kept = this.#keptChild(appId, origin);
+    const run = kept === undefined ? this.#state.recencies.supersededChild(origin) : undefined;
+    return run === undefined ? kept : { run, isSuperseded: true };
+  }
+
+  #keptChild(appId: number, { originRun, originMs }: Origin): taskd.EarlierChild.$Properties | undefined {
     const { runs, queues, relations } = this.#state;
     const row = relations.latestChildren.get(originRun);
     if (row === undefined || relations.callers.get(row)!.originMs !== originMs) return undefined;
