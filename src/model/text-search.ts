@@ -3,6 +3,11 @@
  * stored, with its strings unescaped, and as the console indents it. Color codes don't count.
  */
 
+import type { taskd } from '../net/wire/generated/messages.js';
+import { formatRunId } from './run-id.js';
+import { splitPayload } from './values/trailer.js';
+
+const lineBreak = Buffer.from('\n');
 const colorCodes = new RegExp(`(?:${String.fromCharCode(27)}|\\\\u001b)\\[[0-9;?]*[A-Za-z]`, 'gi');
 const escapes = /\\(?:u([\da-f]{4})|(["\\/bfnrt]))/gi;
 const escaped: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' };
@@ -32,6 +37,11 @@ function formsOf(text: string): string[] {
   return [text, printed, plain];
 }
 
+/** The digests of the artifacts that have the run's result and arguments. Only clients search these. */
+export function payloadArtifacts({ resultArtifact, argumentsArtifact }: taskd.RunView.$Properties): string[] {
+  return [resultArtifact || [], argumentsArtifact || []].flat();
+}
+
 export class TextSearch {
   /**
    * Parts of the text that the stored bytes of a match must have, apart from the case of A to Z, so that an index can
@@ -55,6 +65,16 @@ export class TextSearch {
       ...words.filter((word) => word.length >= 3).map((word) => [word]),
       ...caseless.map((part) => [part, part.normalize('NFD'), asEscapes(part)]),
     ];
+  }
+
+  /** Searches the first `bytesMax` bytes of each field: the same as `textOf` in broker/history/run-text.ts. */
+  isInRun(view: taskd.RunView.$Properties, bytesMax: number): boolean {
+    const texts = [formatRunId(view.shard!, view.run!), view.job, view.processor, view.error];
+    const lines = [
+      ...texts.map((text) => Buffer.from(text ?? '')),
+      ...[view.result, view.arguments].map((each) => splitPayload(each ?? new Uint8Array(0)).body),
+    ];
+    return this.isIn(Buffer.concat(lines.flatMap((line) => [line.subarray(0, bytesMax), lineBreak])));
   }
 
   /** `fields` is UTF-8. */

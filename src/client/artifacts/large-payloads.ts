@@ -126,6 +126,17 @@ export class LargePayloads {
     return loaded.bytes;
   }
 
+  /** Yields the first `bytesMax` bytes of an artifact in parts. Yields nothing if it is no longer stored. */
+  async *parts(app: string, digest: string, bytesMax: number, limitMs: number): AsyncGenerator<Uint8Array> {
+    try {
+      const transfers = this.#transfers.within(limitMs);
+      const info = await transfers.stat(app, parseDigest(digest));
+      yield* transfers.read(app, info, 0, Math.min(info.size, bytesMax));
+    } catch (error) {
+      if (!isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.INVALID)) throw error;
+    }
+  }
+
   async job(job: Job): Promise<Job> {
     const given = await this.load(job.app, job.argumentsArtifact);
     if (given !== undefined)

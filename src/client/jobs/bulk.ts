@@ -198,6 +198,7 @@ export class Bulk {
     }
     const filter = runFilterOf({ ...conditions, app, states });
     if (action === 'erase') checkErasable(selector);
+    if (action === 'erase' && filter.text) filter.wholeText = true;
     const isForDead = allowed === deadStates;
     const unprepared = new Set<string>();
     const onlyDeadLetters = isForDead || filter.onlyDeadLetters === true;

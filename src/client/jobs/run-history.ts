@@ -2,11 +2,14 @@ import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
-import type { Ask } from '../../link/history-search.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import { type Run, type RunState, runOf, stateNumber } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { searchHistory } from '../../net/wire/methods.js';
+import type { RunSources } from './run-lookup.js';
+import { matchingRuns } from './text-candidates.js';
+
+type Sources = Pick<RunSources, 'brokers' | 'payloads'>;
 
 /** Which ended runs to find. All given conditions must be true. */
 export interface HistoryFilter extends AbortOptions {
@@ -51,7 +54,7 @@ const filterNames: OptionNames<HistoryFilter> = {
 const pageNames: OptionNames<HistoryPageOptions> = { ...filterNames, limit: true, before: true };
 
 /** @internal */
-export async function historyPage(brokers: Ask, options: HistoryPageOptions): Promise<HistoryPage> {
+export async function historyPage({ brokers, payloads }: Sources, options: HistoryPageOptions): Promise<HistoryPage> {
   checkOptions(options, 'runs.historyPage', pageNames);
   const { limit = 100, before } = options;
   checkInteger(limit, 'limit', 1, historyPageMax);
@@ -66,15 +69,22 @@ export async function historyPage(brokers: Ask, options: HistoryPageOptions): Pr
     sinceMs: sinceMs === undefined ? null : Math.ceil(instantMs(sinceMs, 'sinceMs')),
     untilMs: untilMs === undefined ? null : Math.ceil(instantMs(untilMs, 'untilMs')),
     countMax: limit,
+    withCandidates: Boolean(options.text),
     before: before === undefined ? null : Number(before),
   });
-  const runs = answer.runs.map(({ run }) => runOf(run as taskd.RunView));
+  const found = await matchingRuns(
+    payloads,
+    answer.runs as taskd.EndedRun[],
+    { text: options.text ?? '' },
+    options.signal,
+  );
+  const runs = found.map(({ run }) => runOf(run as taskd.RunView));
   return { runs, next: answer.next == null ? undefined : String(answer.next) };
 }
 
 /** @internal */
 export async function* historyRuns(
-  brokers: Ask,
+  sources: Sources,
   filter: HistoryFilter,
   stop: AbortSignal,
 ): AsyncGenerator<Run, void, undefined> {
@@ -83,7 +93,7 @@ export async function* historyRuns(
   let before: string | undefined;
   do {
     stop.throwIfAborted();
-    const { runs, next } = await historyPage(brokers, { ...filter, ...(before === undefined ? {} : { before }) });
+    const { runs, next } = await historyPage(sources, { ...filter, ...(before === undefined ? {} : { before }) });
     yield* runs;
     before = next;
   } while (before !== undefined);

@@ -487,12 +487,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /** Finds ended runs of all apps in the history, newest first, without arguments and results. */
   history(filter: HistoryFilter = {}): AsyncIterable<Run> {
-    return abortableIterator(filter, (stop) => historyRuns(this.#sources.brokers, filter, stop));
+    return abortableIterator(filter, (stop) => historyRuns(this.#sources, filter, stop));
   }
 
   /** Like `history`, but returns a single page, for callers that handle pagination themselves. */
   historyPage(options: HistoryPageOptions = {}): Promise<HistoryPage> {
-    return abortable(options?.signal, () => historyPage(this.#sources.brokers, options));
+    return abortable(options?.signal, () => historyPage(this.#sources, options));
   }
 
   /** Successes, failures, backlog, waiting time and duration over time, for all apps, an app, a job or a processor. */

@@ -6,6 +6,7 @@ import type { taskd } from '../../net/wire/generated/messages.js';
 import { searchEndedRuns, searchRuns } from '../../net/wire/methods.js';
 import type { RunSources } from './run-lookup.js';
 import { type RunPosition, SearchMerge, type SourcePage } from './search-merge.js';
+import { matchingRuns } from './text-candidates.js';
 
 /** @internal */
 export interface SearchQuery {
@@ -38,10 +39,12 @@ export function foundRunOf({ run, argumentsBytes, resultBytes }: taskd.FoundRun)
 
 /** Yields the matching runs, highest position first. A page can be empty. The last one has no `next`. @internal */
 export async function* searchPages(
-  { schedulers, brokers }: Pick<RunSources, 'schedulers' | 'brokers'>,
-  { filter, before: start, countMax = historyPageMax, withPayloads = false, signal }: SearchQuery,
+  { schedulers, brokers, payloads }: Pick<RunSources, 'schedulers' | 'brokers' | 'payloads'>,
+  { filter: given, before: start, countMax = historyPageMax, withPayloads = false, signal }: SearchQuery,
   deadline: Deadline = schedulers.queryDeadline(),
 ): AsyncGenerator<MergedPage, void, undefined> {
+  const filter = given.text ? { ...given, withCandidates: true } : given;
+  if (filter.wholeText) await schedulers.checkUpgraded('an erasure by text', deadline);
   if (selectsByWait(filter)) await schedulers.checkUpgraded('a condition on what runs wait for', deadline);
   const merge = new SearchMerge(positionOf, start);
   let jobsTopicId = 0;
@@ -88,7 +91,8 @@ export async function* searchPages(
       continue;
     }
     const page = merge.historyAnswered(await askHistory(question.before, question.sinceMs));
-    yield { ...page, hasHidden, hasTasks, unpreparedTasks: [...unprepared].sort() };
+    const runs = await matchingRuns(payloads, page.runs, filter, signal);
+    yield { ...page, runs, hasHidden, hasTasks, unpreparedTasks: [...unprepared].sort() };
     deadline.renew();
     if (page.next === undefined) return;
   }

@@ -16,7 +16,7 @@ function brokers(...answers: readonly Answer[]) {
     if (answer instanceof TaskdError) throw answer;
     return taskd.SearchHistoryResponse.decode(taskd.SearchHistoryResponse.encode(answer).finish()) as never;
   };
-  return { requests, ask };
+  return { requests, ask, brokers: { ask }, payloads: undefined as never };
 }
 
 const entry = (run: number, more: object = {}) => ({ run: { shard: 3, run, app: 'shop' }, ...more });
@@ -84,6 +84,6 @@ t.test('every page has the whole filter, and 100 runs by default', async (t) => 
   await historyRuns(source, filter, new AbortController().signal).next();
   t.strictSame(
     source.requests,
-    [null, 0].map((before) => ({ ...filter, states: [], countMax: 100, before })),
+    [null, 0].map((before) => ({ ...filter, states: [], countMax: 100, withCandidates: true, before })),
   );
 });

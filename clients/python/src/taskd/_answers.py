@@ -926,8 +926,8 @@ class RunSelector(TypedDict, total=False):
     """Only runs of this job."""
     text: str
     """Part of the id, job, processor, error, arguments or result, in any case. JSON matches as it is stored, with
-    its strings unescaped, and indented. Only the first 1,024 bytes of each field are searched, and no arguments or
-    result above 64 KiB.
+    its strings unescaped, and indented. An erasure searches whole fields. Everything else searches the first 1,024
+    bytes of each.
     """
     parent: str
     """Only the children and parts of the run with this id."""

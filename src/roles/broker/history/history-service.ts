@@ -209,7 +209,7 @@ function checkMaySee(app: string, { peer: { principal } }: HistoryCall<unknown>)
 }
 
 function conditionsOf(
-  { app, job, worker, states, text }: Pick<taskd.RunFilter, 'app' | 'job' | 'worker' | 'states' | 'text'>,
+  { app, job, worker, states, text, withCandidates }: taskd.RunFilter | taskd.SearchHistoryRequest,
   { countMax, withPayloads }: Pick<taskd.SearchRunsRequest, 'countMax' | 'withPayloads'>,
   call: HistoryCall<unknown>,
 ): Conditions {
@@ -217,7 +217,16 @@ function conditionsOf(
   checkMaySee(app, call);
   const search = text === '' ? undefined : new TextSearch(text);
   return {
-    ...{ app, job, worker, text: search, bits: neededBits(search?.parts ?? []), withPayloads },
+    ...{
+      app,
+      job,
+      worker,
+      text: search,
+      withCandidates,
+      bits: [],
+      textBits: neededBits(search?.parts ?? []),
+      withPayloads,
+    },
     states: new Set(states),
     maySee: (name) => principal?.maySee(name) !== false,
     countMax: Math.min(countMax || historyPageMax, historyPageMax),
@@ -234,7 +243,7 @@ function queryOf(request: taskd.SearchHistoryRequest, call: HistoryCall<unknown>
     replayOf: request.replayOf === '' ? undefined : parseRunId(request.replayOf),
     sinceMs: request.sinceMs ?? 0,
     untilMs: request.untilMs ?? Number.POSITIVE_INFINITY,
-    bits: [...conditions.bits, ...(id === undefined ? [] : [[[...runBits(id.shard, id.run)]]])],
+    bits: id === undefined ? [] : [[[...runBits(id.shard, id.run)]]],
     before: request.before ?? Number.POSITIVE_INFINITY,
   };
 }
@@ -246,5 +255,5 @@ function runQueryOf(request: taskd.SearchRunsRequest, call: HistoryCall<unknown>
   const maySee = (app: string): boolean => !skipped.has(app) && conditions.maySee(app);
   // The processor is part of a run's text, so the signatures serve as its index.
   const before = (request.before ?? undefined) as taskd.RunPosition | undefined;
-  return { ...conditions, maySee, bits: [...conditions.bits, ...neededBits([[filter.processor]])], filter, before };
+  return { ...conditions, maySee, wholeText: filter.wholeText, bits: neededBits([[filter.processor]]), filter, before };
 }

@@ -40,8 +40,8 @@ export async function countRuns(
     try {
       for (let from = 0, to = 0; from < rows.length; from = to) {
         while (to < rows.length && rows[from]! - rows[to]! < readMax) to++;
-        for (const [row, value] of await readRows(index, rows.slice(from, to), reader, undefined)) {
-          const run = shownRun(value, undefined, view.hidden)?.run as taskd.RunView | undefined;
+        for (const [row, value] of await readRows(index, rows.slice(from, to), reader, {})) {
+          const run = shownRun(value, {}, view.hidden)?.run as taskd.RunView | undefined;
           if (run !== undefined && matcher.isMatch(run)) add(index, row, run);
         }
         await pace.turn();

@@ -9,12 +9,14 @@
 
 import { inParallel } from '../../../base/in-parallel.js';
 import { historyPageBytes } from '../../../model/history-limits.js';
+import { payloadArtifacts } from '../../../model/text-search.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { BlockIndex } from './block-index.js';
 import { RunMatcher } from './run-matcher.js';
 import { groupRuns } from './run-text.js';
 import {
+  bitsIn,
   type Conditions,
   type HistoryView,
   Pace,
@@ -116,7 +118,7 @@ class RunSearch {
       // Without terms, the first block often fills the page.
       for (const ahead of i > 0 || this.#matcher.hasTerms ? blocks.slice(i + 1, i + blocksMax) : []) {
         ahead.index().catch(() => {});
-        if (this.#query.bits.length === 0) ahead.lookup().catch(() => {});
+        if (bitsIn(ahead, this.#query).length === 0) ahead.lookup().catch(() => {});
       }
       await this.#scan(block, before, best).catch((error: unknown) => this.#skip(block, error));
       await this.#pace.turn();
@@ -162,8 +164,7 @@ class RunSearch {
       const reader = await block.open();
       const found = new Map<number, Uint8Array>();
       await inParallel(groups, blocksMax, async (group) => {
-        for (const [row, value] of await readRows(some[0]!.index, group, reader, this.#query.text))
-          found.set(row, value);
+        for (const [row, value] of await readRows(some[0]!.index, group, reader, this.#query)) found.set(row, value);
       }).finally(() => reader.close());
       values.set(block, found);
     };
@@ -174,8 +175,13 @@ class RunSearch {
   }
 
   async #add({ block, row }: Candidate, value: Uint8Array): Promise<void> {
-    const ended = shownRun(value, this.#query.text, this.#view.hidden);
+    const ended = shownRun(value, this.#query, this.#view.hidden);
     if (ended === undefined || !this.#matcher.isMatch(ended.run as taskd.RunView)) return;
+    if (ended.isCandidate && this.#query.wholeText) {
+      await withPayloads(ended, block, row, { ...this.#query, withPayloads: true });
+      ended.isCandidate = !this.#query.text!.isInRun(ended.run!, Number.POSITIVE_INFINITY);
+      if (ended.isCandidate && payloadArtifacts(ended.run!).length === 0) return;
+    }
     if (!this.#query.maySee(ended.run!.app!)) {
       this.#hasHidden = true;
       return;
@@ -183,7 +189,8 @@ class RunSearch {
     this.#bytes += value.length + (await withPayloads(ended, block, row, this.#query));
     // The runs that a search finds in a shard have no status either.
     ended.run!.status = null;
-    this.#runs.push({ run: ended.run!, argumentsBytes: ended.argumentsBytes, resultBytes: ended.resultBytes });
+    const { argumentsBytes, resultBytes, isCandidate } = ended;
+    this.#runs.push({ run: ended.run!, argumentsBytes, resultBytes, ...(isCandidate && { isCandidate }) });
   }
 
   #skip(block: SearchedBlock, error: unknown): void {

@@ -8,9 +8,10 @@
  * run-search.ts uses the same steps in another order.
  */
 
+import { digestsIn } from '../../../base/digest.js';
 import { historyPageBytes } from '../../../model/history-limits.js';
 import { formatRunId } from '../../../model/run-id.js';
-import type { TextSearch } from '../../../model/text-search.js';
+import { payloadArtifacts, type TextSearch } from '../../../model/text-search.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { elapse } from '../../../runtime/waiting.js';
@@ -66,12 +67,19 @@ export interface Conditions {
   readonly worker: string;
   /** If undefined, any text matches. */
   readonly text: TextSearch | undefined;
+  /** As in `RunFilter`. */
+  readonly withCandidates?: boolean;
+  readonly wholeText?: boolean;
   /** The runs of a block are divided into groups. A group is skipped unless its signature has these: see run-text.ts. */
   readonly bits: NeededBits;
+  /** Likewise, for `text`. See `bitsIn`. */
+  readonly textBits?: NeededBits;
   readonly countMax: number;
   /** Returns arguments and results. */
   readonly withPayloads: boolean;
 }
+
+type TextConditions = Partial<Pick<Conditions, 'text' | 'withCandidates' | 'wholeText'>>;
 
 export interface HistoryQuery extends Conditions {
   readonly sinceMs: number;
@@ -154,7 +162,8 @@ class Search {
   }
 
   async block(block: SearchedBlock): Promise<void> {
-    const { bits, before, sinceMs, untilMs, text } = this.#query;
+    const { before, sinceMs, untilMs } = this.#query;
+    const bits = bitsIn(block, this.#query);
     const index = await block.index();
     const matches = matcher(index, this.#query, this.#hidden, Math.min(before, block.end));
     if (matches === undefined) return;
@@ -169,7 +178,7 @@ class Search {
         }
         if (rows.length === 0) continue;
         reader ??= await block.open();
-        await this.#add(block, index, await readRows(index, rows, reader, text));
+        await this.#add(block, index, await readRows(index, rows, reader, this.#query));
         await this.pause(offsets[group * groupRuns]!);
       }
     } finally {
@@ -186,12 +195,12 @@ class Search {
 
   /** Adds the entries that match to the page. */
   async #add(block: SearchedBlock, { offsets }: BlockIndex, found: readonly [number, Uint8Array][]): Promise<void> {
-    const { text, id, replayOf, countMax } = this.#query;
+    const { id, replayOf, countMax } = this.#query;
     for (const [row, value] of found) {
       if (id !== undefined && !(entry.read(value) && entry.run === id.run && entry.shard === id.shard)) continue;
       if (replayOf && !(entry.read(value) && entry.replayOf === replayOf.run && entry.shard === replayOf.shard))
         continue;
-      const ended = shownRun(value, text, this.#hidden);
+      const ended = shownRun(value, this.#query, this.#hidden);
       if (ended === undefined) continue;
       this.#bytes += value.length + (await withPayloads(ended, block, row, this.#query));
       this.runs.push(ended);
@@ -205,6 +214,15 @@ class Search {
 
 /** Never used across an `await`. */
 const entry = new Entry();
+
+/** The bits that a group of the block needs. Signatures know nothing of artifacts, nor of the rest of a long field. */
+export function bitsIn(block: SearchedBlock, query: Conditions): NeededBits {
+  const { app, bits, textBits = [], withCandidates, wholeText } = query;
+  if (wholeText || (withCandidates && block.artifacts.some(([name]) => app === '' || name === app))) return bits;
+  return [...bits, ...textBits];
+}
+
+const mayHaveArtifact = (value: Uint8Array): boolean => !digestsIn(value).next().done;
 
 export function groupMayMatch(index: BlockIndex, group: number, bits: NeededBits): boolean {
   const { signatures, signatureBytes: size } = index;
@@ -244,7 +262,7 @@ export async function readRows(
   { positions }: BlockIndex,
   rows: readonly number[],
   reader: EntryReader,
-  search: TextSearch | undefined,
+  { text: search, withCandidates, wholeText }: TextConditions,
 ): Promise<[row: number, value: Uint8Array][]> {
   const start = positions[rows.at(-1)!]!;
   const entries = await reader.read(start, positions[rows[0]! + 1]!);
@@ -254,24 +272,35 @@ export async function readRows(
   );
   // Entries store run ids as binary numbers, which a text search would miss. So skip the test if the search text could
   // be part of an id.
-  const all = /^[\d:]*$/.test(text) ? undefined : entries.toString('latin1').toLowerCase();
+  const all = wholeText || /^[\d:]*$/.test(text) ? undefined : entries.toString('latin1').toLowerCase();
+  const hasCandidates = withCandidates && mayHaveArtifact(entries);
   const found: [number, Uint8Array][] = [];
   let at = Number.POSITIVE_INFINITY;
   for (const row of rows) {
     const [from, to] = [positions[row]! - start, positions[row + 1]! - start];
     const last = to - text.length;
     if (all !== undefined && at > last) at = last < 0 ? -1 : all.lastIndexOf(text, last);
-    if (at >= from) found.push([row, entries.subarray(from, to)]);
+    if (at >= from || (hasCandidates && mayHaveArtifact(entries.subarray(from, to))))
+      found.push([row, entries.subarray(from, to)]);
   }
   return found;
 }
 
-/** Decodes an entry as a search shows it: an erased run is a stub. Returns undefined if the run lacks the text. */
-export function shownRun(value: Uint8Array, text: TextSearch | undefined, hidden: Hidden): taskd.EndedRun | undefined {
-  if (!entry.read(value) || text?.isIn(textOf(entry)) === false) return undefined;
+/**
+ * Decodes an entry as a search shows it: an erased run is a stub. Returns undefined if the run lacks the text. With
+ * `wholeText`, each run is a candidate unless the start of a field has it.
+ */
+export function shownRun(value: Uint8Array, query: TextConditions, hidden: Hidden): taskd.EndedRun | undefined {
+  const { text, withCandidates, wholeText } = query;
+  if (!entry.read(value)) return undefined;
+  const isMatch = text === undefined || text.isIn(textOf(entry));
+  if (!isMatch && !wholeText && !(withCandidates && mayHaveArtifact(value))) return undefined;
   const ended = taskd.EndedRun.decode(value);
-  if (!entry.isErased && !hidden.isErased(ended.run!.app!, entry.shard, entry.run)) return ended;
-  return text === undefined ? stubOf(ended) : undefined;
+  if (entry.isErased || hidden.isErased(ended.run!.app!, entry.shard, entry.run))
+    return text === undefined ? stubOf(ended) : undefined;
+  if (isMatch) return ended;
+  ended.isCandidate = true;
+  return wholeText || payloadArtifacts(ended.run!).length > 0 ? ended : undefined;
 }
 
 /**

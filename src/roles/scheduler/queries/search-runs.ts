@@ -6,10 +6,8 @@
 import { invalid, notReady } from '../../../base/errors.js';
 import { historyPageBytes, historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
 import { checkedFilter, needsHistory } from '../../../model/run-filter.js';
-import { formatRunId } from '../../../model/run-id.js';
 import { checkedGrouping } from '../../../model/run-tally.js';
-import { TextSearch } from '../../../model/text-search.js';
-import { splitPayload } from '../../../model/values/trailer.js';
+import { payloadArtifacts, TextSearch } from '../../../model/text-search.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { pageSize } from '../../../runtime/paging.js';
@@ -36,7 +34,6 @@ const firstRunsMax = 8;
 const growthMax = 4;
 /** No round begins later than this after the first. */
 const pageMsMax = 100;
-const lineBreak = Buffer.from('\n');
 
 type Page = Required<Pick<taskd.ISearchRunsResponse, 'runs' | 'next' | 'hasHidden'>>;
 
@@ -127,6 +124,7 @@ async function pageOf(
   const { shard, filter } = query;
   const countMax = Math.min(request.countMax || historyPageMax, pageSize(driver, historyPageMax));
   const text = filter.text === '' ? undefined : new TextSearch(filter.text);
+  const textBytesMax = filter.wholeText ? Number.POSITIVE_INFINITY : historyTextBytesMax;
   const endMs = clock.monotonicMs() + pageMsMax;
   const runs: taskd.FoundRun.$Properties[] = [];
   let before = boundIn(shard, request.before as taskd.RunPosition | null);
@@ -147,11 +145,12 @@ async function pageOf(
     hasHidden ||= step.hasHidden;
     read += step.runs.length;
     for (const view of await viewsOf(driver, apps, step.runs, request.withPayloads || text !== undefined)) {
-      if (text === undefined || (!view.isErased && text.isIn(textOf(view)))) {
+      const isMatch = text === undefined || (!view.isErased && text.isInRun(view, textBytesMax));
+      if (isMatch || (filter.withCandidates && !view.isErased && payloadArtifacts(view).length > 0)) {
         if (!request.withPayloads) view.arguments = view.result = null;
         bytes += taskd.RunView.encode(view).len;
         if (runs.length === countMax || (bytes > historyPageBytes && runs.length > 0)) return pageUntil(before);
-        runs.push({ run: detachOfRun(view) });
+        runs.push({ run: detachOfRun(view), isCandidate: !isMatch || null });
       }
       before = { createdMs: view.createdMs!, run: view.run! };
     }
@@ -196,17 +195,4 @@ async function viewsOf(
   const read = async (offset: number): Promise<StoredRecord | undefined> =>
     found.get(offset) ?? (withPayloads ? records.undamagedAt(offset) : undefined);
   return Promise.all(runs.map((run) => wholeRunView(shard, apps.nameOf(run.appId), run, read)));
-}
-
-/** The text in which the history searches too: see `textOf` in broker/history/run-text.ts. */
-function textOf({ shard, run, job, processor, error, result, arguments: given }: taskd.RunView.$Properties): Buffer {
-  const lines = [
-    formatRunId(shard!, run!),
-    job,
-    processor,
-    error,
-    ...[result, given].map((each) => each && splitPayload(each).body),
-  ];
-  const bytesOf = (field: string | Uint8Array): Uint8Array => (typeof field === 'string' ? Buffer.from(field) : field);
-  return Buffer.concat(lines.flatMap((line) => [bytesOf(line ?? '').subarray(0, historyTextBytesMax), lineBreak]));
 }
