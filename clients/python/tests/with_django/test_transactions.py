@@ -216,7 +216,7 @@ def test_the_idempotency_key_of_another_task_is_refused(client: taskd.Client) ->
         other.enqueue(Decimal(1))
     with transaction.atomic(), pytest.raises(taskd.InvalidRequest, match=refusal):
         other.enqueue(Decimal(1))
-    with transaction.atomic():
+    with pytest.raises(taskd.InvalidRequest, match=refusal), transaction.atomic():
         decline.using(idempotency_key="order-8").enqueue("first")
         result: Any = add.using(idempotency_key="order-8").enqueue(Decimal(1))
     assert re.search(refusal, result.errors[0].traceback)
@@ -224,7 +224,7 @@ def test_the_idempotency_key_of_another_task_is_refused(client: taskd.Client) ->
         result.refresh()
 
 
-def test_a_failed_submit_is_logged_and_stops_nothing(
+def test_a_failed_submit_is_raised_last_and_stops_nothing(
     client: taskd.Client, app: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     def receive(**_: Any) -> None:
@@ -233,11 +233,14 @@ def test_a_failed_submit_is_logged_and_stops_nothing(
     client.budgets.put(app, "missing", concurrency=1)
     task_enqueued.connect(receive)
     try:
-        with transaction.atomic():
+        with pytest.raises(taskd.TaskdError, match=r"(?s)missing.*is committed"), transaction.atomic():
             lost = flaky.using(uses={"missing": 1}).enqueue()
             client.budgets.remove(app, "missing")
             kept: list[Any] = [decline.enqueue("one"), decline.enqueue("two")]
             transaction.on_commit(lambda: kept.append(lost))
+            with transaction.atomic():
+                undone = decline.enqueue("rolled back")
+                transaction.set_rollback(True)
     finally:
         task_enqueued.disconnect(receive)
     assert [each.status for each in kept] == ["READY", "READY", "FAILED"]
@@ -245,12 +248,27 @@ def test_a_failed_submit_is_logged_and_stops_nothing(
     [record] = [each for each in caplog.records if each.name == "taskd"]
     assert record.levelname == "ERROR"
     assert all(each in record.getMessage() for each in (flaky.module_path, lost.id, "missing"))
+    with transaction.atomic():
+        later = decline.enqueue("later")
+    assert later.enqueued_at and not undone.enqueued_at
+
+
+def test_a_callback_that_raises_loses_no_task(client: taskd.Client, app: str) -> None:
+    def fail() -> None:
+        raise KeyError("callback")
+
+    with pytest.raises(KeyError, match="callback"), transaction.atomic():
+        decline.enqueue("before")
+        transaction.on_commit(fail)
+        decline.enqueue("behind")
+    assert submitted(client, app) == ["before", "behind"]
 
 
 def test_the_tasks_of_a_commit_wait_for_an_outage_only_once(caplog: pytest.LogCaptureFixture) -> None:
     with backend(url=f"http://127.0.0.1:{free_port()}", retry_for=0.01):
         for _ in range(2):
-            with patch.object(Http, "send", autospec=True, side_effect=Http.send) as send, transaction.atomic():
+            spy = patch.object(Http, "send", autospec=True, side_effect=Http.send)
+            with spy as send, pytest.raises(taskd.Unavailable), transaction.atomic():
                 results = [decline.enqueue("lost") for _ in range(3)]
                 send.reset_mock()
             assert [each.args[2] for each in send.call_args_list] == [0.01, 0, 0]

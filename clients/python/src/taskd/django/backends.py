@@ -132,7 +132,7 @@ def _with_id(run: Any, early_id: str) -> Any:
 
 
 def _hold(result: TaskResult, submit: Callable[[], None]) -> None:
-    """A failure doesn't raise: the data is committed by then, and Django would skip all later callbacks."""
+    """Logs each failure, because the commit raises only the first."""
 
     def submit_or_log() -> None:
         try:
@@ -143,6 +143,8 @@ def _hold(result: TaskResult, submit: Callable[[], None]) -> None:
             logger.exception(text, result.task.module_path, result.id, fate, error)
             add_error(result, error)
             update(result, status=framework_of(result.task).Status.FAILED)
+            error.add_note(f"The transaction is committed, but the task {result.task.module_path} {fate}.")
+            raise
 
     after_commit(result, submit_or_log)
 
