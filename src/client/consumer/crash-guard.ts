@@ -13,6 +13,9 @@
  * handled (see `examination.ts`). Before each record, the note "alone N" is committed; N counts the attempts with this
  * record. After `aloneMax` crashes, the record becomes a dead letter.
  *
+ * A broken release can crash each process soon after its start, whatever it handles. So before a record's last attempt,
+ * the process must live without it for as long as an attempt is watched. A crash in that time clears the record's count.
+ *
  * Special case: an examined record A is slow, or fails and is to be retried in place. The examination
  * then ends, but the partition's later records wait until A is done and committed.
  *
@@ -132,26 +135,35 @@ export class CrashGuard implements Examined {
    * examination can't continue.
    */
   async #handleAlone(partition: OpenPartition, work: PartitionWork<ConsumerRecord>, alone: number): Promise<boolean> {
+    const note = (crashes: string): Promise<void> =>
+      this.#committer.commitExactly([{ partition, offset: work.doneEnd, crashes }], examinationMs);
     if (alone >= aloneMax) {
       this.#runner.giveUp(work, `the process ended ${alone} times while handling this record`);
     } else {
-      const crashes = `alone ${alone + 1}`;
-      await this.#committer.commitExactly([{ partition, offset: work.doneEnd, crashes }], examinationMs);
+      if (alone === aloneMax - 1) {
+        await note(`began ${beganMax}`);
+        await this.#watch(work, () => true, barrierLookMs);
+        if (work.isStopped) return false;
+      }
+      await note(`alone ${alone + 1}`);
       this.#runner.startOne(work);
     }
-    const endMs = this.#clock.monotonicMs() + examinationMs;
-    while (!work.isStopped && work.runningCount > 0 && this.#clock.monotonicMs() < endMs)
-      await elapse(this.#clock, lookMs);
+    await this.#watch(work, () => work.runningCount > 0, lookMs);
     if (work.runningCount > 0 || work.blocking.size > 0) {
       if (!work.isStopped) void this.#holdBehind(partition, work.tasks.first!);
       // This record is slow or waits for a retry, so let other records start. Replace the "alone" note first, so that
       // this record isn't blamed if a different record crashes the process.
-      const crashes = `began ${beganMax}`;
-      await this.#committer.commitExactly([{ partition, offset: work.doneEnd, crashes }], examinationMs);
+      await note(`began ${beganMax}`);
       return false;
     }
     await this.#committer.commit(examinationMs);
     return true;
+  }
+
+  /** Waits while `goesOn` returns true and the partition is open, for at most `examinationMs`. */
+  async #watch(work: PartitionWork<ConsumerRecord>, goesOn: () => boolean, everyMs: number): Promise<void> {
+    const endMs = this.#clock.monotonicMs() + examinationMs;
+    while (!work.isStopped && goesOn() && this.#clock.monotonicMs() < endMs) await elapse(this.#clock, everyMs);
   }
 
   /** Starts no later record of the partition until `task` is done and committed. */

@@ -31,16 +31,20 @@ interface Story {
   readonly options?: Partial<ConsumerOptions>;
   /** If set, the process first starts a consumer in another group, whose handler takes this long. */
   readonly neighbourMs?: number;
+  /** How long after its start the process crashes, whatever it handles. */
+  crashesAfterMs?(life: number): number | undefined;
 }
 
 /** Runs a consumer that is restarted after each crash. The story ends early if there is a dead letter. */
-async function play({ partitions, stored, everyMs, handle, forMs, options, neighbourMs }: Story) {
+async function play({ partitions, stored, everyMs, handle, forMs, options, neighbourMs, crashesAfterMs }: Story) {
   const world = new SimWorld(1);
   const seen = { waitMsMax: 0, served: new Set<number>(), troubles: [] as string[], dead: [] as string[] };
   const program = world.process('consumer');
   let life = 0;
   const consume = async (runtime: Runtime): Promise<void> => {
     life++;
+    const crashMs = crashesAfterMs?.(life);
+    if (crashMs !== undefined) runtime.clock.timer(crashMs, () => program.kill());
     if (neighbourMs !== undefined) {
       const neighbour = new Consumer(networkOf(runtime), { group: 'neighbour', topics: ['orders'] });
       void neighbour.run(() => elapse(runtime.clock, neighbourMs));
@@ -136,3 +140,21 @@ t.test('a crashing record is found behind a slow record of its partition', async
   });
   t.same(dead, ['poison']);
 });
+
+for (const badStarts of [5, 6, 7, 20]) {
+  t.test(`a good record is not blamed for ${badStarts} starts that other code has crashed`, async (t) => {
+    let lastLife = 0;
+    const { dead } = await play({
+      partitions: 1,
+      stored: () => ['good'],
+      handle: (_value, life) => {
+        lastLife = life;
+        return 20_000;
+      },
+      crashesAfterMs: (life) => (life <= badStarts ? 10_000 : undefined),
+      forMs: 400_000,
+    });
+    t.same(dead, []);
+    t.equal(lastLife, badStarts + 1, 'the repaired program handles it');
+  });
+}
