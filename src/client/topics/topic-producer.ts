@@ -10,7 +10,7 @@ import { delayLevelFor, delayTopicName, lastDelayLevel } from '../../model/delay
 import { within } from '../../runtime/waiting.js';
 import { BatchClass } from '../../storage/batch/header.js';
 import { type NewRecord, recordLength } from '../../storage/batch/record.js';
-import { type Delay, deliverAtOf, openLevel, sendDelayed } from './delayed.js';
+import { cancelDelivery, type Delay, deliverAtOf, openLevel, sendDelayed } from './delayed.js';
 import { newRecord, type OutgoingRecord } from './outgoing-record.js';
 import { PartitionChooser } from './partition-chooser.js';
 
@@ -307,6 +307,8 @@ export class TopicProducer {
       return this.#storeInLevel(target, made, delay, since);
     });
     if (delivered.deletedTargets === undefined) return delivered;
+    // The stored copy would go to `dlq.delay`, although the record is sent again or refused. That is no reason to fail.
+    await cancelDelivery(this.#network.topics, delivered.delayedId!).catch(() => {});
     throw new TaskdError(ErrorCode.NOT_FOUND, 'the topic of a delayed record was deleted: create it again');
   }
 

@@ -3,9 +3,9 @@ import type { TaskdClient } from '../../../src/client/client.js';
 import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
 
-async function stored(client: TaskdClient): Promise<string[]> {
+async function stored(client: TaskdClient, topic = 'orders'): Promise<string[]> {
   const texts: string[] = [];
-  const consumer = client.consumer({ topics: ['orders'], from: 'earliest', stopAtEnd: true });
+  const consumer = client.consumer({ topics: [topic], from: 'earliest', stopAtEnd: true });
   await consumer.run((record) => void texts.push(record.text()));
   return texts;
 }
@@ -51,6 +51,7 @@ t.test('a running producer follows a topic that was created again, and reports o
     t.match(outcomes, [{ status: 'fulfilled' }, refused, { status: 'fulfilled' }]);
     await elapse(3_000);
     t.same(await stored(other), ['a', 'c']);
+    t.same(await stored(other, 'dlq.delay'), ['old', 'old'], 'a record that was sent again or refused leaves no copy');
   }),
 );
 

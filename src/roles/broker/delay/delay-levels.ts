@@ -163,7 +163,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   /**
    * Cancels a delayed record. Resolves once the cancel is durable. The result is true if this call prevented the
    * delivery. Rejects with INVALID if the due time in `id` is too far ahead. Rejects with FORBIDDEN if the client's
-   * token doesn't allow it to produce to the record's target topic.
+   * token doesn't allow it to produce to the record's target topic. Rejects with STORAGE_FAILED if the record is due, and
+   * may be stuck on its way to a partition that accepts no records.
    */
   async cancel(id: DelayedId, principal?: Principal): Promise<boolean> {
     const { partition, level, offset, deliverAtMs: dueMs } = id;
@@ -177,7 +178,22 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     if (ofLast === undefined || stored === undefined) return false;
     if (last === undefined) refuseUnloaded(ofLast);
     const topicId = await cancelTarget(stored, id, principal, nowMs, (target) => this.topic(target)?.name);
-    return topicId !== undefined && last.cancel({ origin: originOf(level, offset), dueMs, topicId });
+    if (topicId === undefined) return false;
+    if (await last.cancel({ origin: originOf(level, offset), dueMs, topicId })) return true;
+    if (dueMs <= this.runtime.clock.wallMs()) this.#refuseStuck(topicId, partition);
+    return false;
+  }
+
+  /** Throws if a partition of the topic is read-only, and gets its delayed records through the partition `through`. */
+  #refuseStuck(topicId: number, through: number): void {
+    const { name, partitions = 0 } = this.topic(topicId) ?? {};
+    for (let partition = 0; partition < partitions; partition++) {
+      if (delayPartition(topicId, partition, this.#levels[lastDelayLevel]!.partitions) !== through) continue;
+      const problem = this.#partitions.find(topicId, partition)?.problem;
+      if (problem === undefined) continue;
+      const fate = 'the record was not cancelled, and may still arrive';
+      throw new TaskdError(ErrorCode.STORAGE_FAILED, `${fate}, because ${name}/${partition} is read-only: ${problem}`);
+    }
   }
 
   /**

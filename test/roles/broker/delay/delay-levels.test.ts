@@ -1,13 +1,15 @@
 import { MetricSet } from '../../../../src/base/counters.js';
-import { isTaskdError } from '../../../../src/base/errors.js';
+import { ErrorCode, isTaskdError } from '../../../../src/base/errors.js';
 import { Fetcher } from '../../../../src/link/fetcher/fetcher.js';
 import { delayTopicName, lastDelayLevel } from '../../../../src/model/delay-level.js';
 import { cancelDelayed, describeTopics, openDelayLevel, produce } from '../../../../src/net/wire/methods.js';
 import { moverProducerId } from '../../../../src/roles/broker/partitions/mover-table.js';
+import { SimWorld } from '../../../../src/runtime/sim/sim-world.js';
+import { elapse } from '../../../../src/runtime/waiting.js';
 import { BatchBuilder } from '../../../../src/storage/batch/builder.js';
 import { BatchClass, headerBytes } from '../../../../src/storage/batch/header.js';
 import { type NewRecord, readRecords } from '../../../../src/storage/batch/record.js';
-import { brokerAndClient } from '../../../support/broker-node.js';
+import { BrokerNode, brokerAndClient, ClientKit } from '../../../support/broker-node.js';
 import { DelayedSends } from '../../../support/delayed-sends.js';
 import t from '../../../support/tap.js';
 
@@ -148,4 +150,27 @@ t.test('delayed records are delivered complete and on time, and waiting ones use
   const never = [`${partition}:${level}:999999:${deliverAtMs}`, `${partition}:${level}:${offset}:${deliverAtMs! + 1}`];
   for (const other of never) t.equal(await sends.cancel(other), false, 'there was no such record');
   t.equal(read('delay_live_cancels'), 1);
+});
+
+t.test('a cancel for a read-only partition succeeds or fails, but never says that it came too late', async (t) => {
+  const world = new SimWorld(1);
+  const broker = world.process('broker');
+  const outcomes: unknown[] = [];
+  broker.start(async (runtime) => {
+    const { address } = await BrokerNode.start(runtime, '/data', { port: 7_402 });
+    const kit = new ClientKit(runtime, address);
+    const sends = new DelayedSends({ runtime, callers: kit.connections, topics: kit.topics });
+    const producer = kit.producer();
+    const { topicId } = await kit.topics.create('target', 1, false);
+    const send = (delayMs: number) =>
+      sends.send(producer, topicId, 0, { value: Buffer.from('x') }, runtime.clock.wallMs() + delayMs);
+    // The delivery of the first one fails. The second one waits for the partition.
+    const sent = [await send(3_000), await send(6_000)];
+    broker.disk.failingUnder = `/data/data/${topicId}/0-`;
+    broker.disk.failingSyncs = 1;
+    await elapse(runtime.clock, 10_000);
+    for (const { delayedId } of sent) outcomes.push(await sends.cancel(delayedId!).catch(({ code }) => code));
+  });
+  await world.run({ untilMs: 60_000, until: () => outcomes.length === 2 });
+  t.strictSame(outcomes, [ErrorCode.STORAGE_FAILED, true]);
 });
