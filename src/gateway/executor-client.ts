@@ -5,9 +5,9 @@ import type { LookupFunction, Socket } from 'node:net';
 import type { Clock } from '../runtime/clock.js';
 import { addressAttempts } from '../runtime/node/address-attempts.js';
 import { LongAnswer } from './long-answer.js';
-import { parseJson, type Reply, replyIn, tokenHeader } from './wire.js';
+import { callHeaders, parseJson, type Reply, replyIn } from './wire.js';
 
-export type CallName = 'beat' | 'idleBeat' | 'run' | 'kill' | 'log';
+export type CallName = 'beat' | 'idleBeat' | 'run' | 'trigger' | 'kill' | 'log';
 
 /**
  * - `refused`: nothing listens at the address.
@@ -42,11 +42,18 @@ export class ExecutorClient {
   readonly #broke: ((beats: number) => void) | undefined;
 
   /** `broke` is called if the executor ends the connection of the beats without notice, with the number that it carried. */
-  constructor(clock: Clock, base: URL, token: string, lookup: LookupFunction, broke?: (beats: number) => void) {
+  constructor(
+    clock: Clock,
+    base: URL,
+    app: string,
+    token: string,
+    lookup: LookupFunction,
+    broke?: (beats: number) => void,
+  ) {
     this.#clock = clock;
     this.#base = base;
     this.#token = token;
-    this.#headers = { 'content-type': 'application/json;charset=UTF-8', ...(token && { [tokenHeader]: token }) };
+    this.#headers = callHeaders(app, token);
     this.#lookup = lookup;
     this.#scheme = base.protocol === 'https:' ? https : http;
     this.#agent = new this.#scheme.Agent({ keepAlive: true, maxFreeSockets: 4 });

@@ -23,6 +23,7 @@ import { type Effect, ExecutorCore, type Outcome, type Waits } from './executor-
 import { LogCopy } from './log-copy.js';
 import type { Warnings } from './warnings.js';
 import {
+  type Dialect,
   decodeNote,
   encodeNote,
   failure,
@@ -80,6 +81,8 @@ export class Executor {
   /** Undefined until the executor has answered, so that a wrong address gets no runs. */
   #driver: StandInDriver | undefined;
   #staysUntilMs = Number.NEGATIVE_INFINITY;
+  /** An executor gets runs only after it has called, so this is known by then. */
+  #runCall: Dialect['runCall'] = 'run';
   #logPolls = 0;
   #timer: Timer | undefined;
   #isStopping = false;
@@ -100,13 +103,15 @@ export class Executor {
     return this.#core.isRemoved;
   }
 
-  registered(isGo: boolean): void {
+  registered({ isGo, runCall }: Dialect): void {
+    this.#runCall = runCall;
     this.#core.isSerial ||= isGo;
     this.#core.registered(this.#deps.clock.monotonicMs());
     this.#step();
   }
 
-  calledBack(logId: number, isGo: boolean): void {
+  calledBack(logId: number, { isGo, runCall }: Dialect): void {
+    this.#runCall = runCall;
     this.#core.isSerial ||= isGo;
     for (const attempt of this.#core.keys()) if (logIdOf(attempt) === logId) this.#core.returned(attempt);
     this.#core.heard(this.#deps.clock.monotonicMs());
@@ -242,7 +247,7 @@ export class Executor {
     const { attempt } = watched;
     this.#core.sending(attempt);
     const maySend = (): boolean => this.#core.mayStart && this.#driver!.holds(attempt);
-    const answer = await this.#deps.client.call('run', request, maySend);
+    const answer = await this.#deps.client.call(this.#runCall, request, maySend);
     const outcome = answer.kind === 'reply' && isBusy(answer) ? 'busy' : outcomeOf(answer);
     this.#core.ran(attempt, outcome, this.#deps.clock.monotonicMs());
     if (outcome === 'no') {

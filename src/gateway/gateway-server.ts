@@ -12,8 +12,10 @@ import type { Warnings } from './warnings.js';
 import {
   type Callback,
   callbackIn,
+  callbackListIn,
+  type Dialect,
+  dialectOf,
   failure,
-  isGoAgent,
   parseJson,
   type Registration,
   registrationIn,
@@ -36,10 +38,10 @@ const closeMsMax = 3_000;
 
 /** The executor gets the message of a rejection, and repeats its call later or at another gateway. */
 export interface AdminCalls {
-  register(registration: Registration, isGo: boolean): Promise<void>;
+  register(registration: Registration, dialect: Dialect): Promise<void>;
   remove(registration: Registration): void;
   /** Resolves when all reports are on disk. If it rejects, the connection is closed without an answer. */
-  callbacks(callbacks: readonly Callback[], peer: string, isGo: boolean): Promise<void>;
+  callbacks(callbacks: readonly Callback[], peer: string, dialect: Dialect): Promise<void>;
 }
 
 export class GatewayServer {
@@ -144,16 +146,17 @@ export class GatewayServer {
   }
 
   async #perform(call: string, body: unknown, peer: string, { socket, headers }: IncomingMessage): Promise<void> {
-    const isGo = isGoAgent(headers['user-agent']);
+    const dialect = dialectOf(headers);
     if (call === 'callback') {
-      if (!Array.isArray(body) || body.length > callbacksMax) {
+      const list = callbackListIn(body);
+      if (list === undefined || list.length > callbacksMax) {
         throw new Error(`the body must be a JSON array of at most ${callbacksMax} callbacks`);
       }
-      const callbacks = body.flatMap((entry) => callbackIn(entry) ?? []);
+      const callbacks = list.flatMap((entry) => callbackIn(entry) ?? []);
       // Accept the rest: the executor would repeat a refused batch for ever.
-      if (callbacks.length < body.length)
+      if (callbacks.length < list.length)
         this.#warnings.warn('a callback lacks its logId or code, and is ignored', peer);
-      return this.#calls.callbacks(callbacks, peer, isGo).catch((error: unknown) => {
+      return this.#calls.callbacks(callbacks, peer, dialect).catch((error: unknown) => {
         // pyxxl repeats a callback only after a broken connection. After a refusal, it reports a success as a failure.
         socket.destroy();
         throw error;
@@ -163,7 +166,7 @@ export class GatewayServer {
     if (registration === undefined) {
       throw new Error('the body must be JSON with registryGroup "EXECUTOR", registryKey and registryValue');
     }
-    return call === 'registry' ? this.#calls.register(registration, isGo) : this.#calls.remove(registration);
+    return call === 'registry' ? this.#calls.register(registration, dialect) : this.#calls.remove(registration);
   }
 }
 

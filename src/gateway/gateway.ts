@@ -23,7 +23,7 @@ import { baseOf, type ExecutorHosts } from './executor-hosts.js';
 import { GatewayServer } from './gateway-server.js';
 import { KeptReports } from './kept-reports.js';
 import { Warnings } from './warnings.js';
-import { type Callback, leaseOf, type Registration, reportOf } from './wire.js';
+import { type Callback, type Dialect, leaseOf, type Registration, reportOf } from './wire.js';
 
 const executorsMax = 1_000;
 /** A Java executor accepts bodies of 5 MiB, and escaping can double the size. */
@@ -88,10 +88,10 @@ export class Gateway {
     this.#server = new GatewayServer(
       runtime.clock,
       {
-        register: (registration, isGo) => this.#register(registration, isGo),
+        register: (registration, dialect) => this.#register(registration, dialect),
         remove: (registration) => this.#executors.get(keyOf(registration))?.executor.removed(),
-        callbacks: (all, peer, isGo) =>
-          inParallel(all, parallelCallbacks, (each) => this.#calledBack(each, peer, isGo)),
+        callbacks: (all, peer, dialect) =>
+          inParallel(all, parallelCallbacks, (each) => this.#calledBack(each, peer, dialect)),
       },
       options.token,
       this.#warnings,
@@ -188,11 +188,11 @@ export class Gateway {
     this.#warnings.warn('no scheduler lists the executors; trying again', where, { error: loggedText(error) });
   }
 
-  async #register(registration: Registration, isGo: boolean): Promise<void> {
+  async #register(registration: Registration, dialect: Dialect): Promise<void> {
     const entry = await this.#admit(registration);
     // In a fleet, an address passes from one app to another. The old app's runs must not go there.
     for (const { executor } of this.#othersAt(entry)) executor.removed();
-    entry.executor.registered(isGo);
+    entry.executor.registered(dialect);
     // Each registration asks the cluster again, and gets the answer to the previous one.
     const refusal = this.#refusals.get(keyOf(registration));
     if (this.#refusals.delete(keyOf(registration))) throw new Error(refusal);
@@ -235,7 +235,7 @@ export class Gateway {
       logger,
       warnings: this.#warnings,
       waits: this.#waits,
-      client: new ExecutorClient(runtime.clock, base, token, hosts.lookupFor(base), (beats) => {
+      client: new ExecutorClient(runtime.clock, base, app, token, hosts.lookupFor(base), (beats) => {
         executor.broke(beats, !this.#mayHaveEnded(base.href, beats));
       }),
       isNamedGo: goExecutors.some((name) => name === app || baseOf(name)?.href === base.href),
@@ -268,26 +268,26 @@ export class Gateway {
   }
 
   /** Resolves when the report is on disk, is of no use, or is left to another gateway. */
-  async #calledBack(callback: Callback, peer: string, isGo: boolean): Promise<void> {
+  async #calledBack(callback: Callback, peer: string, dialect: Dialect): Promise<void> {
     const { logId } = callback;
     const report = reportOf(callback);
-    const write = (kept: Report): Promise<void> => this.#store(logId, kept, peer, isGo);
+    const write = (kept: Report): Promise<void> => this.#store(logId, kept, peer, dialect);
     // Only the session can pass a run on without using an attempt. DotXxlJob calls all gateways, so let that one go first.
     const isForSession = report.unfit === true && !this.executors.some((executor) => executor.has(logId));
     if (isForSession && this.#reports.storeAfter(this.#waits.searchMs, logId, report, write)) return;
     await this.#reports.store(logId, report, write);
   }
 
-  async #store(logId: number, report: Report, peer: string, isGo: boolean): Promise<void> {
+  async #store(logId: number, report: Report, peer: string, dialect: Dialect): Promise<void> {
     const watcher = this.executors.find((executor) => executor.has(logId));
-    watcher?.calledBack(logId, isGo);
+    watcher?.calledBack(logId, dialect);
     if (await watcher?.report(logId, report)) return;
     const lease = leaseOf(logId);
     const found = lease && (await this.#leases.find(lease.shard, lease.token));
     if (found === undefined) {
       return this.#warnings.warn('a callback is ignored, because its attempt is unknown or has ended', peer, { logId });
     }
-    this.#executors.get(keyOf({ app: found.app, address: found.workerId }))?.executor.calledBack(logId, isGo);
+    this.#executors.get(keyOf({ app: found.app, address: found.workerId }))?.executor.calledBack(logId, dialect);
     await this.#leases.report(found, report);
   }
 }

@@ -1,5 +1,6 @@
-/** The messages of XXL-JOB 2.2 to 3.4, with the variants of pyxxl, DotXxlJob and the Go executor. No other file knows their forms. */
+/** The messages of XXL-JOB 2.2 to 3.5, with the variants of pyxxl, DotXxlJob and the Go executor. No other file knows their forms. */
 
+import type { IncomingHttpHeaders } from 'node:http';
 import { runArgumentsBytesMax } from '../base/limits.js';
 import { bytesTypes, splitPayload } from '../model/values/trailer.js';
 import { taskd } from '../net/wire/generated/messages.js';
@@ -8,6 +9,8 @@ import type { Report } from '../worker/attempts/report.js';
 import { errorTextMax } from '../worker/attempts/run-error.js';
 
 export const tokenHeader = 'xxl-job-access-token';
+/** From 3.5 on, each call in both directions has the executor's appname. */
+export const appHeader = 'xxl-job-appname';
 /** The `code` of a successful call or execution. */
 export const success = 200;
 export const failure = 500;
@@ -79,9 +82,19 @@ function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
 
 // ---- from executors
 
-/** The Go executor sends the default `User-Agent` of Go's HTTP client. */
-export function isGoAgent(userAgent = ''): boolean {
-  return userAgent.startsWith('Go-http-client/');
+/** What the headers of a call tell about the executor. */
+export interface Dialect {
+  readonly isGo: boolean;
+  /** The call that starts an execution. */
+  readonly runCall: 'run' | 'trigger';
+}
+
+export function dialectOf(headers: IncomingHttpHeaders): Dialect {
+  return {
+    // The Go executor sends the default `User-Agent` of Go's HTTP client.
+    isGo: headers['user-agent']?.startsWith('Go-http-client/') === true,
+    runCall: appHeader in headers ? 'trigger' : 'run',
+  };
 }
 
 export interface Registration {
@@ -102,6 +115,12 @@ export interface Callback {
   readonly code: number;
   /** Text, except from pyxxl, which sends whatever the handler has returned. */
   readonly message: unknown;
+}
+
+/** Returns undefined if the body has no list. From 3.5 on, the list is in a field. */
+export function callbackListIn(body: unknown): readonly unknown[] | undefined {
+  const list = Array.isArray(body) ? body : fieldsOf(body)['callbackList'];
+  return Array.isArray(list) ? list : undefined;
 }
 
 /** Returns undefined for an entry that is not a callback. */
@@ -160,6 +179,16 @@ function textOf(message: unknown): string {
 
 // ---- to executors
 
+/** Every executor gets the appname, because a gateway adopts attempts before it knows the executor's version. */
+export function callHeaders(app: string, token: string): Record<string, string> {
+  return {
+    'content-type': 'application/json;charset=UTF-8',
+    ...(token && { [tokenHeader]: token }),
+    // A header can't carry other characters, so no executor that needs it has such a name.
+    ...(/^[ -~]+$/.test(app) && { [appHeader]: app }),
+  };
+}
+
 /** The handler's parameter: a string or bytes as they are, and any other value as JSON. Undefined if it is not text. */
 export function parameterOf(payload: Uint8Array): string | undefined {
   const { body, types } = splitPayload(payload);
@@ -196,7 +225,8 @@ export function runRequest({ jobId, logId, logDateTime, handler, parameter, time
 }
 
 export function logRequest(logId: number, logDateTime: number, fromLineNum: number): object {
-  return { logId, logDateTim: logDateTime, fromLineNum };
+  // Before 3.5, the name lacks its last letter.
+  return { logId, logDateTim: logDateTime, logDateTime, fromLineNum };
 }
 
 export interface Reply {

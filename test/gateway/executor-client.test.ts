@@ -8,7 +8,13 @@ import { accessToken, MockExecutor } from './mock-executor.js';
 t.test('a call is not sent if the attempt is lost while it connects', async (t) => {
   const executor = await new MockExecutor().listen();
   t.teardown(() => executor.close());
-  const client = new ExecutorClient(nodeRuntime(silentLogger).clock, new URL(executor.address), accessToken, lookup);
+  const client = new ExecutorClient(
+    nodeRuntime(silentLogger).clock,
+    new URL(executor.address),
+    '订单',
+    accessToken,
+    lookup,
+  );
   let isHeld = true;
   const late = client.call('run', { jobId: 1 }, () => isHeld);
   isHeld = false;

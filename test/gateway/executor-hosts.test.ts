@@ -34,7 +34,7 @@ t.test('each connection is checked, a redirect is not followed, and a call has a
   const clock = new ManualClock();
   const clientWith = (rule: string): ExecutorClient => {
     const hosts = new ExecutorHosts([parseHostRule(rule)], async () => [{ address: '127.0.0.1', family: 4 }]);
-    return new ExecutorClient(clock, base, accessToken, hosts.lookupFor(base));
+    return new ExecutorClient(clock, base, 'shop', accessToken, hosts.lookupFor(base));
   };
   t.match(await clientWith('127.0.0.2/32').call('beat', {}), { kind: 'unsent', message: /not an allowed host/ });
   t.equal(executor.calls.beat!.length, 0);

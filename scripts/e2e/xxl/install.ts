@@ -17,7 +17,7 @@ const sources = join(root, 'scripts', 'e2e', 'xxl');
 const read = (path: string): string => readFileSync(join(sources, path), 'utf8');
 
 export function installExecutors(): Promise<ExecutorKind[]> {
-  return Promise.all([installSpring('2.4.1', '2.7.18'), installSpring('3.3.2', '4.2.1'), installPyxxl('0.4.8')]);
+  return Promise.all([installSpring('2.4.1', '2.7.18'), installSpring('3.5.0', '4.2.1'), installPyxxl('0.4.8')]);
 }
 
 async function installSpring(version: string, bootVersion: string): Promise<ExecutorKind> {
