@@ -20,6 +20,9 @@ const idleCheckMs = 500;
 export function tuneAfterLoading(): void {
   // Node.js would write its compile cache only at the exit, which a killed server never reaches.
   (module as { flushCompileCache?(): void }).flushCompileCache?.();
+  // Under load, full collections come every second. V8 would drop the hidden classes of messages and readers that have
+  // no instance just then, and with them the optimized code of each function that uses them.
+  setFlagsFromString('--retain-maps-for-n-gc=1000');
   keepHeapHeadroom();
 }
 

@@ -16,7 +16,9 @@ interface RunPayloads {
 
 /** Changes a `RunView`, or the details of a run, and returns it. */
 export function detachOfRun<R extends RunPayloads>(run: R): R {
-  const [given, result, status] = [detached(run.arguments), detached(run.result), detached(run.status)];
+  const given = detached(run.arguments);
+  const result = detached(run.result);
+  const status = detached(run.status);
   if ((given ?? result ?? status) === undefined) return run;
   const trailers: taskd.RunTrailers.$Properties = (run.trailers ??= {});
   if (given) [run.arguments, trailers.arguments] = [given.body, given.trailer];

@@ -14,7 +14,8 @@ type State = Tables<'runs' | 'journals' | 'stopFacts'>;
 /** The cause of a run that has ended is `none` if nothing else depends on it. */
 export function stopOf({ runs, journals, stopFacts }: State, row: number): RunStop {
   const isInterrupted = runs.isCancelledByCaller(row);
-  const [compensates, isForced] = [runs.compensates(row), runs.hasTrait(row, Trait.FINAL_CANCEL)];
+  const compensates = runs.compensates(row);
+  const isForced = runs.hasTrait(row, Trait.FINAL_CANCEL);
   if (!(isInterrupted || compensates || isForced || stopFacts.hasAny(row))) return notStopped;
   let stage: RunStop['stage'] = isInterrupted ? 'stopping' : 'none';
   if (compensates) stage = stopFacts.has(row, StopFact.UNDONE) ? 'undone' : isInterrupted ? 'cut off' : 'undoing';
