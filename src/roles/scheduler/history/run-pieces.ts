@@ -2,6 +2,7 @@
 
 import { historyPayloadBytesMax, historyPieceBytes, historyValuesBytesMax } from '../../../model/history-limits.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { encodeBriefly } from '../../../net/wire/protobuf.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { Timeline } from '../core/steps/timeline.js';
 import { withValueDetached } from '../queries/detached-trailers.js';
@@ -50,7 +51,7 @@ export class RunPieces {
     this.#lacksSteps = timeline.isForgotten;
     for (const failed of timeline.attempts) {
       const attempt = pastAttemptOf(failed, await nextRecord());
-      this.#withRoom(taskd.PastAttempt.encode(attempt).len).attempts.push(attempt);
+      this.#withRoom(encodeBriefly(taskd.PastAttempt, attempt).pos).attempts.push(attempt);
     }
     for (const entry of timeline.inbox.map(inboxEntry)) this.#withRoom(sizeOf(entry)).inbox.push(entry);
     for (const entry of timeline.entries) {
@@ -88,7 +89,8 @@ export class RunPieces {
   }
 
   #close(): void {
-    this.#encoded.push(taskd.RunDetail.encode(this.#open).finish());
+    const { buf, pos } = encodeBriefly(taskd.RunDetail, this.#open);
+    this.#encoded.push(Buffer.from(buf.subarray(0, pos)));
     this.#encodedBytes += this.#openBytes;
     this.#open = this.#newPiece();
     this.#openBytes = 0;
@@ -99,4 +101,4 @@ export class RunPieces {
   }
 }
 
-const sizeOf = (entry: StepEntry): number => taskd.StepEntry.encode(entry).len;
+const sizeOf = (entry: StepEntry): number => encodeBriefly(taskd.StepEntry, entry).pos;
