@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { clusters, releasesFolder } from '../test/support/released-folders.js';
 import { recordAnswers } from './release-folders/answers.js';
+import { recordChats } from './release-folders/chats.js';
 import { recordDeclared } from './release-folders/declared.js';
 import { recordFlows } from './release-folders/flows.js';
 import type { Recording } from './release-folders/recording.js';
@@ -27,6 +28,7 @@ const sets: Record<string, Recording> = {
   'tasks-': recordTasks,
   'signals-': recordSignals,
   'declared-': recordDeclared,
+  'chats-': recordChats,
 };
 
 const { version } = JSON.parse(readFileSync(join(release, 'package.json'), 'utf8'));

@@ -119,14 +119,13 @@ async function killInTasks({ servers, client, startWorker }: Life, app: string):
   const partnerWorker = await startWorker(partnerOf(app), flows);
 
   const inOrder = { key: 'trip-7', ordered: true };
-  const nested = { ...inOrder, processor: 'nest', arguments: { apps: [app, partnerOf(app)], leaf: 'book' } };
-  const cancelled = await submitAs(client, app, 'cancelled', nested);
-  const child = await childOf(client, cancelled);
-  const grandchild = await childOf(client, child);
+  const nested = { ...inOrder, processor: 'abandon', arguments: { apps: [partnerOf(app)], leaf: 'book' } };
+  const caller = await submitAs(client, app, 'abandoning', nested);
+  const grandchild = await childOf(client, await childOf(client, caller));
   await waitsIn(client, grandchild, 'paid');
   await partnerWorker.stop();
-  await runs.cancel(cancelled);
-  for (const id of [cancelled, child]) await reaches(client, id, 'CANCELLED');
+  await runs.signal(caller, 'enough');
+  await reaches(client, caller, 'SUCCEEDED');
   await reaches(client, grandchild, 'CANCELLING');
   const next = { ...inOrder, processor: 'plain', arguments: 'next' };
   await waitsFor(client, await submitAs(client, app, 'behind the cancelled', next), 'descendantEnd');

@@ -32,6 +32,10 @@ export function taskFlows(work: StepWork): NonNullable<WorkerOptions['processors
           ? { processor: 'nest', arguments: { apps, leaf } }
           : { processor: leaf, arguments: 'leaf' }),
       }),
+    /** Ends at a signal, which cancels its chain of calls. Unlike a cancelled caller, it doesn't wait for them. */
+    abandon: async (chain, { call, waitFor }) => {
+      await Promise.race([call('child', { processor: 'nest', arguments: chain }), waitFor('enough')]);
+    },
     book: async (input: string, { step, waitFor }) => {
       await step('book', () => work('book', input));
       try {
