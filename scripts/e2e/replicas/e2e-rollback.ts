@@ -1,7 +1,8 @@
 /**
  * `npm run e2e -- rollback BUILT_CLONE_OF_THE_LAST_RELEASE [LAYOUT...]`: upgrades from that release with `--compatible-with`, goes
- * back, and then upgrades for good. Each stage finishes the work that the one before has left, and nothing may be lost or
- * repeated. At the end, the release must refuse the data, and leave a broker's folder unchanged.
+ * back, and then upgrades for good. Each stage finishes the work that the one before has left, with flows that are halfway in
+ * Node.js and Python, and nothing may be lost or repeated. At the end, the release must refuse the data, and leave a
+ * broker's folder unchanged.
  */
 import { deepStrictEqual, equal, match } from 'node:assert/strict';
 import { hash } from 'node:crypto';
@@ -11,11 +12,11 @@ import { join, resolve } from 'node:path';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import { ownRelease } from '../../../src/model/releases.js';
-import type { TaskContext } from '../../../src/worker/worker.js';
 import { libraryOf } from '../../support/library.js';
 import { freePort, Program, root, runProgram, whenReady } from '../../support/programs.js';
 import { until } from '../../support/until.js';
 import { fetchJars, LocalKafka } from '../kafka/local-kafka.js';
+import { finishFlow, nodeFlows, startPythonFlows, submitFlow, untilHalfway } from './flows.js';
 
 const allRoles = 'nameserver,broker,scheduler';
 /** The roles of each server. */
@@ -43,6 +44,7 @@ const stages = [
   { tree: root, flags: [] },
 ];
 const app = 'shop';
+const pythonApp = 'python';
 const runsOfKind = 20;
 const resultMs = 120_000;
 
@@ -52,8 +54,10 @@ class Work {
   readonly executed: string[] = [];
   readonly #common;
   readonly #client: TaskdClient;
+  readonly #url: string;
 
-  constructor(servers: string[]) {
+  constructor(servers: string[], url: string) {
+    this.#url = url;
     this.#common = { servers, logger: silentLogger };
     this.#client = new released.TaskdClient(this.#common);
   }
@@ -67,19 +71,23 @@ class Work {
       const submit = async (processor: string, name: string, more = {}): Promise<number> =>
         ids.push((await runs.submit(app, { processor, arguments: name, idempotencyKey: name, ...more })).id);
       for (const name of names('flow')) await submit('flow', name, { labels: { stage: String(stage) } });
+      for (const name of names('python')) ids.push(await submitFlow(this.#client, pythonApp, name));
       for (const name of names('ordered')) await submit('note', name, { key: 'line', ordered: true, uses: { db: 1 } });
       return ids;
     };
     await budgets.put(app, 'db', { concurrency: 1 });
     const ids = await submitAll();
     await runs.erase((await runs.submit(app, { processor: 'note', arguments: 'erased' })).id);
-    const haveBegun = (): boolean => names('flow').every((name) => this.executed.includes(`${name} first`));
-    await this.#withWorker(false, () => until('the flows have begun', haveBegun));
-    this.expected.push(...names('ordered'), ...names('flow').flatMap((name) => [`${name} first`, `${name} last`]));
+    const flows = [...names('flow'), ...names('python')];
+    await this.#withWorkers(false, async () => {
+      for (const id of ids.slice(0, flows.length)) await untilHalfway(this.#client, id);
+    });
+    const steps = flows.flatMap((name) => [`${name} first`, `${name} child`, `${name} last`]);
+    this.expected.push(...names('ordered'), ...steps);
     return async () => {
       deepStrictEqual(await submitAll(), ids, 'each idempotency key is known');
-      await this.#withWorker(true, async () => {
-        for (const id of ids.slice(0, runsOfKind)) await runs.signal(id, 'go');
+      await this.#withWorkers(true, async () => {
+        await Promise.all(flows.map((name, i) => finishFlow(this.#client, ids[i]!, name)));
         for (const id of ids) equal((await runs.result(id, resultMs)).state, 'SUCCEEDED');
       });
       deepStrictEqual(
@@ -94,16 +102,13 @@ class Work {
     return this.#client.close();
   }
 
-  async #withWorker(takesAll: boolean, use: () => Promise<unknown>): Promise<void> {
+  async #withWorkers(takesAll: boolean, use: () => Promise<unknown>): Promise<void> {
     const note = (name: string): number => this.executed.push(name);
-    const flow = async (name: string, { step, waitFor }: TaskContext): Promise<void> => {
-      await step('first', () => note(`${name} first`));
-      await waitFor('go');
-      await step('last', () => note(`${name} last`));
-    };
-    const worker = new released.Worker({ ...this.#common, app, processors: { flow, ...(takesAll && { note }) } });
+    const processors = { ...nodeFlows(note), ...(takesAll && { note }) };
+    const worker = new released.Worker({ ...this.#common, app, processors });
     await worker.start();
-    await use().finally(() => worker.drain());
+    const pythonWorker = startPythonFlows(release, this.#url, pythonApp, note);
+    await use().finally(() => Promise.all([worker.drain(), pythonWorker.stop()]));
   }
 }
 
@@ -119,11 +124,13 @@ async function tryLayout(layout: string, folder: string, kafka: LocalKafka | und
   const addresses: string[] = [];
   while (addresses.length < roles.length) addresses.push(`127.0.0.1:${await freePort()}`);
   const nameServers = addresses.filter((_, i) => roles[i]!.includes('nameserver'));
-  const common = ['--name-servers', nameServers.join(), '--admin-port', '0'];
+  const adminPort = await freePort();
+  const common = ['--name-servers', nameServers.join()];
   if (layout === 'three') common.push('--brokers', addresses.join());
   if (kafka !== undefined) common.push('--log', kafka.url());
   const start = (i: number, { tree, flags }: (typeof stages)[number], data = String(i)): Program => {
     const own = ['--role', roles[i]!, '--listen', addresses[i]!, '--data', join(folder, data)];
+    own.push('--admin-port', String(i === 0 ? adminPort : 0));
     return (programs[i] = new Program('taskd', join(tree, 'bin', 'taskd.cjs'), [...own, ...common, ...flags]));
   };
   const health = ['--server', nameServers.join(), 'cluster', 'health'];
@@ -132,7 +139,7 @@ async function tryLayout(layout: string, folder: string, kafka: LocalKafka | und
 
   await Promise.all(roles.map((_, i) => whenReady(start(i, stages[0]!))));
   await healthy();
-  const work = new Work(nameServers);
+  const work = new Work(nameServers, `http://127.0.0.1:${adminPort}`);
   let isMarked = false;
   for (const [number, stage] of stages.slice(1).entries()) {
     const finish = await work.begin(number);
