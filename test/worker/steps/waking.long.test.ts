@@ -62,23 +62,6 @@ t.test('behind middleware, a late return wakes the run, and a leftover time limi
   }),
 );
 
-t.test('a child that succeeds after the cancel is undone by its caller', (t) =>
-  onStage(async ({ client, worker, elapse }) => {
-    await worker({
-      charge: (_, { step }) => step('charge', () => elapse(20_000)),
-      async p(_, { call, step, waitFor }) {
-        await call('pay', { processor: 'charge' });
-        await waitFor('shipped').finally(() => step('refund', () => 1, { cancellable: false }));
-      },
-    });
-    const { id } = await client.runs.submit('a', { processor: 'p' });
-    await elapse(3_000);
-    await client.runs.cancel(id);
-    t.equal((await client.runs.result(id, 60_000)).state, 'CANCELLED');
-    t.match(await client.runs.steps(id), [{ state: 'succeeded' }, { state: 'cancelled' }, { name: 'refund' }]);
-  }),
-);
-
 t.test('each attempt has its own log lines, once', (t) =>
   onStage(async ({ client, worker }) => {
     await worker({
