@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { root } from '../support/programs.js';
 import { errorsPage } from './errors-page.js';
-import { httpPage } from './http-page.js';
+import { httpPages } from './http-page.js';
 import { libraryPages } from './library-pages.js';
 import { metricsPage } from './metrics-page.js';
 import { taskctlPage, taskdPage } from './program-pages.js';
@@ -23,7 +23,7 @@ const scratch = mkdtempSync(join(tmpdir(), 'taskd-reference-'));
 try {
   const pages = [
     errorsPage(),
-    httpPage(),
+    ...httpPages(),
     await taskctlPage(),
     await taskdPage(),
     await metricsPage(scratch),

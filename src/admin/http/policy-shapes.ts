@@ -20,7 +20,10 @@ export const jobReference: z.ZodType<{ app: string; job: string }> = namedObject
   job: text,
 });
 
-export const rate: Shape<RunPolicy>['rate'] = namedObject('Rate', { count: z.int(), perMs: z.int() });
+export const rate: Shape<RunPolicy>['rate'] = namedObject('Rate', {
+  count: z.int().describe('Maximum number in any period of "perMs"'),
+  perMs: z.int().describe('The length of that period'),
+});
 
 export const labels: z.ZodType<Labels> = z.record(text, text).meta({ id: 'Labels' });
 

@@ -36,8 +36,8 @@ export const stepKind: z.ZodType<RunStep['kind']> = schemaOf(stepKindChoice);
 export const stepState: z.ZodType<RunStep['state']> = schemaOf(stepStateChoice);
 export const cronDialect: z.ZodType<Dialect> = namedEnum('CronDialect', ['cron', 'quartz', 'spring']);
 export const errorDetail: z.ZodType = namedObject('ErrorDetail', {
-  code: text,
-  message: text,
+  code: text.describe('The kind of error, for programs, such as INVALID'),
+  message: text.describe('The cause, for people'),
   runId: text.optional().describe('With the code REJECTED: the run that has rejected the ask'),
   errorFields: z
     .record(text, z.unknown())

@@ -31,7 +31,7 @@ t.test('each object, enum and union has a name', async (t) => {
 t.test('the fields have types that generators understand', async (t) => {
   const { leaseToken, due, arguments: args } = schemas['TakenRun']!.properties!;
   t.match(leaseToken, { type: 'integer', format: 'int64' });
-  t.strictSame(due, { type: ['string', 'null'], format: 'date-time' });
+  t.strictSame(due, { type: ['string', 'null'], format: 'date-time', description: 'When the run became due' });
   t.strictSame((args as JsonSchema).allOf, [{ $ref: '#/components/schemas/JsonValue' }]);
 });
 

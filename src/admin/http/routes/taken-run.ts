@@ -20,34 +20,39 @@ const leaseToken = z.int().min(0);
 const instant = z.iso.datetime().nullable();
 
 const shape = namedObject('TakenRun', {
-  id: z.string(),
+  id: z.string().describe("The run's id"),
   leaseToken: leaseToken.describe('Identifies the attempt in reports. Increases with each attempt of a run'),
   stableId: z
     .string()
     .optional()
     .describe('A UUID that is the same in each attempt and replay. It changes with a restart, and after an undoing'),
-  app: z.string(),
-  processor: z.string(),
+  app: z.string().describe("The run's app"),
+  processor: z.string().describe('The task or processor to execute'),
   ...answered({ arguments: payload }),
-  job: z.string().nullable(),
-  attempt: z.int().min(1),
+  job: z.string().nullable().describe('The job that has created the run, or null'),
+  attempt: z.int().min(1).describe('The number of this attempt, from 1'),
   attemptsMax: z.int().describe('How many attempts the run may use'),
   created: instant.describe('When the run was created. Unlike "due", it is the same in each attempt'),
-  due: instant,
+  due: instant.describe('When the run became due'),
   deadline: instant.describe('When the attempt times out; null if it has no time limit'),
   traceparent: z.string().nullable().describe("The submitter's span, if there is one"),
-  beginWithinMs: z.int().optional().describe('The run was sent ahead. Begin it within this time, or else return it'),
+  beginWithinMs: z
+    .int()
+    .optional()
+    .describe(
+      'The run was sent ahead. Begin it within this time, or else return it. A call that pauses runs or lowers a limit waits for this time, plus 250 ms',
+    ),
   batch: z
     .int()
     .optional()
     .describe('For a batch processor. The runs of a batch have the same number, and are adjacent in one answer'),
-  key: z.string().optional(),
+  key: z.string().optional().describe("The run's key, if it has one"),
   budgets: z.array(z.string()).optional().describe('The names of the budgets that the run uses'),
   budgetValues: z
     .record(z.string(), z.string())
     .optional()
     .describe('For those of "budgets" that have "per": a hash of the value of their label. A throttle holds one value'),
-  labels: runLabels.optional(),
+  labels: runLabels.optional().describe("The run's labels, if it has any"),
   fire: instant.optional().describe("The time in the job's schedule that the run is for"),
   part: shapeOf(runLinks)['part']!,
   parts: shapeOf(runLinks)['parts']!,
@@ -56,15 +61,15 @@ const shape = namedObject('TakenRun', {
     .record(
       z.string(),
       namedObject('UpstreamResult', {
-        runId: z.string(),
-        ...answered({ value: z.unknown() }),
-        fire: instant.optional(),
+        runId: z.string().describe('The id of the upstream run'),
+        ...answered({
+          value: z.unknown().describe('Its result. Null if that is larger than 64 KiB: load it with GET /runs/{id}'),
+        }),
+        fire: instant.optional().describe('The time in the schedule that the upstream run was for'),
       }),
     )
     .optional()
-    .describe(
-      'The upstream runs, keyed by job. "value" is the result, or null if it exceeds 64 KiB. "fire" is the time in the schedule that the upstream run was for',
-    ),
+    .describe('For a job that runs after other jobs: the upstream runs with their results, keyed by job'),
   steps: z
     .array(storedStep)
     .optional()

@@ -13,7 +13,7 @@ import { errorDetail } from '../shapes.js';
 const valuesMax = 1_000;
 const itemsMax = 1_000;
 
-const leaseToken = z.int().min(0);
+const leaseToken = z.int().min(0).describe('Identifies the attempt, as in the taken run');
 
 const emitted = namedObject('EmittedValue', {
   ...requested({ value: z.unknown().describe('Any JSON value, limited to 64 KiB') }),
@@ -38,8 +38,13 @@ const logRequest = namedObject('LogRequest', {
 
 const outputRequest = namedObject('OutputRequest', {
   leaseToken,
-  index: z.int().min(0).describe('How many values the code has emitted before these, with this lease token'),
-  values: z.array(emitted).min(1).max(valuesMax),
+  index: z
+    .int()
+    .min(0)
+    .describe(
+      'How many values the code has emitted before these, with this lease token. An index that skips values gets a 400',
+    ),
+  values: z.array(emitted).min(1).max(valuesMax).describe('The values to add to the output, up to 1,000'),
 });
 
 const roomBytes = z.int().describe('How much more output the run may have');
@@ -92,8 +97,8 @@ export const workerOutputRoutes: readonly Route[] = [
     summary:
       "Add to the logs and the output of many runs. Each item has its own outcome, so a refusal doesn't stop the others.",
     body: namedObject('UpdateRequest', {
-      logs: z.array(logRequest).max(itemsMax).default([]),
-      output: z.array(outputRequest).max(itemsMax).default([]),
+      logs: z.array(logRequest).max(itemsMax).default([]).describe('Up to 1,000 bodies of requests to "logs"'),
+      output: z.array(outputRequest).max(itemsMax).default([]).describe('Up to 1,000 bodies of requests to "output"'),
     }),
     status: 200,
     answer: namedObject('UpdateOutcomeList', { logs: outcomes, output: outcomes }),

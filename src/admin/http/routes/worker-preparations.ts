@@ -17,18 +17,26 @@ import { present } from '../work-body.js';
 const id = z.int().min(0);
 
 const values = {
-  key: z.string().nullish(),
-  labels: labels.nullish(),
-  uses: costs.nullish(),
+  key: z.string().nullish().describe('The computed key'),
+  labels: labels.nullish().describe('The computed labels'),
+  uses: costs.nullish().describe('The computed costs in budgets'),
   idempotencyKey: z.string().nullish().describe('As it is stored: NAME:KEY'),
 };
 const error = z.string().min(1).optional();
+const failure = error.describe('The error of the function that computes this setting');
 const outcome = {
-  id,
+  id: id.describe('The id of the preparation'),
   refusal: error.describe("The arguments don't fit. The run is dead once each worker has refused it"),
-  failures: namedObject('PreparationFailures', { key: error, labels: error, uses: error, idempotencyKey: error })
+  failures: namedObject('PreparationFailures', {
+    key: failure,
+    labels: failure,
+    uses: failure,
+    idempotencyKey: failure,
+  })
     .optional()
-    .describe('The error of each function that has failed. If that happens on each worker, the run is dead'),
+    .describe(
+      'The error of each function that has failed. Send the other values too. If that happens on each worker, the run is dead',
+    ),
 };
 const answer = namedObject('PreparationAnswer', { ...outcome, ...values });
 /** An invalid value must not fail the whole request. */
@@ -41,7 +49,11 @@ const uncheckedAnswer = z.strictObject({
 });
 
 const request = <A extends z.ZodType>(item: A) => ({
-  answers: z.array(item).max(preparationsMax).default([]),
+  answers: z
+    .array(item)
+    .max(preparationsMax)
+    .default([])
+    .describe('The computed settings of runs that an earlier answer has listed'),
   waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a request'),
 });
 
@@ -79,8 +91,8 @@ export const workerPreparationRoutes: readonly Route[] = [
       preparations: z
         .array(
           namedObject('Preparation', {
-            id,
-            processor: z.string(),
+            id: id.describe('Identifies the preparation in its answer'),
+            processor: z.string().describe('The task whose functions compute the settings'),
             ...answered({ arguments: payload }),
             settings: z.array(namedEnum('ComputableSetting', computables)).describe('Compute only these'),
           }),

@@ -35,17 +35,29 @@ export function sharedRequestsRoute(single: readonly Route[]): Route {
     id: 'sendRequests',
     summary:
       'Send many requests for runs as items, and get the answers that are ready, also of earlier items. Waits up to 5 s for one.',
-    body: namedObject('ItemsRequest', { requests: z.array(item).max(itemsMax).default([]) }),
+    body: namedObject('ItemsRequest', {
+      requests: z
+        .array(item)
+        .max(itemsMax)
+        .default([])
+        .describe(
+          'Up to 1,000 items. Each has an "id" of your own, the last part of its path as "operation", and the body of that operation',
+        ),
+    }),
     status: 200,
     answer: namedObject('ItemAnswerList', {
-      answers: z.array(
-        namedObject('ItemAnswer', {
-          id: z.int(),
-          answer: z.unknown().optional().describe("The body of the operation's answer. Null if that has none"),
-          status: z.int().optional().describe('With "error": the status that a request of its own would have got'),
-          error: errorDetail.optional(),
-        }),
-      ),
+      answers: z
+        .array(
+          namedObject('ItemAnswer', {
+            id: z.int().describe('The id of the item'),
+            answer: z.unknown().optional().describe("The body of the operation's answer. Null if that has none"),
+            status: z.int().optional().describe('With "error": the status that a request of its own would have got'),
+            error: errorDetail.optional().describe('Instead of "answer": why the item was refused'),
+          }),
+        )
+        .describe(
+          'The answers that are ready. They come when one is ready, when the next request arrives, or after 5 s',
+        ),
     }),
     handle: (call) =>
       call.workers.use(call.path['worker']!, call.token, async ({ requests }) => {

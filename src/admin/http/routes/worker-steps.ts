@@ -49,7 +49,7 @@ const waitMsMax = 3_650 * 86_400_000;
 /** Maximum number of the waits, and of the sleeps, that begin together. */
 const groupMax = 1_000;
 const counter = z.int().min(1).max(stepsMax);
-const leaseToken = z.int().min(0);
+const leaseToken = z.int().min(0).describe('Identifies the attempt, as in the taken run');
 const name = z.string().min(1).max(stepNameLengthMax);
 const named = { leaseToken, name: name.describe('Identifies the step. A run may use each name once') };
 export const workerSpan: z.ZodOptional<z.ZodString> = z
@@ -60,7 +60,12 @@ export const workerSpan: z.ZodOptional<z.ZodString> = z
   .describe(
     'The span of this execution, or for a call the parent of its child. A run without a "traceparent" gets this one',
   );
-const inOrder = z.boolean().optional().describe('The worker gives its code the outcomes in the order of their "place"');
+const inOrder = z
+  .boolean()
+  .optional()
+  .describe(
+    'The worker gives its code the outcomes in the order of their "place". Without it, waits that have ended together get the same whole number as their "place"',
+  );
 const traced = { ...named, traceparent: workerSpan, inOrder, accepted };
 const unnamed = { leaseToken, traceparent: workerSpan, inOrder, accepted };
 const catchUp = z.boolean().optional().describe('It may begin in a run that has passed this place in the code');
@@ -93,7 +98,7 @@ export const checkFields: {
 export const checkAnswer: z.ZodType<PastCheck['comparison']> = namedObject('CheckAnswer', {
   fits: z.boolean().describe('This execution need not ask again'),
   held: z.array(z.string()).describe('These must not begin until the code has come to all of "missing"'),
-  missing: z.array(z.string()),
+  missing: z.array(z.string()).describe('The stored steps and calls that the code has not come to yet'),
 });
 const isLate = z
   .boolean()
@@ -141,9 +146,9 @@ export interface StoredStepJson {
 }
 
 export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
-  name: z.string(),
-  kind: stepKind,
-  state: stepState,
+  name: z.string().describe('Identifies the step in its run'),
+  kind: stepKind.describe('What the code has asked for'),
+  state: stepState.describe('"waiting" until the step has ended, and then how it has ended'),
   ...answered({
     value: payload.describe('The result of the step or the child, or the value of the signal. Otherwise null'),
   }),
@@ -158,7 +163,7 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
     .describe(
       'With "isLeftOut", for a large value: the same key in the same run means the same value, so you may cache it',
     ),
-  error: z.string().nullable(),
+  error: z.string().nullable().describe('Why the step or its last try has failed. Otherwise null'),
   errorFields,
   tries: z.int().optional().describe('For a step that was stored with "retryAfterMs": the number of its stored tries'),
   isDue: z.boolean().optional().describe('With "tries": the next try may begin'),
@@ -354,7 +359,7 @@ const waitIdentity = {
   number: counter
     .default(1)
     .describe(
-      'Counts the waits for this name, or all waits with "names". The same number gives the same wait, and the next one takes the next signal',
+      'Counts the waits for this name, or all waits with "names". The same number gives the same wait, and the next one takes the next signal. A wait is refused before the one with the previous number has begun',
     ),
   about: z
     .string()
@@ -530,7 +535,9 @@ export const workerStepRoutes: readonly Route[] = [
         .describe('Only with "error". The step is waiting, and its next try is due after this delay'),
       afterEntries: entryCount
         .optional()
-        .describe('For a final failure that the code has got already: the number of entries that the worker knew then'),
+        .describe(
+          'For a final failure that the code has got already: the number of entries that the worker knew then. The failure then keeps its place in the order',
+        ),
       isUnknown: z
         .boolean()
         .optional()
@@ -598,8 +605,8 @@ export const workerStepRoutes: readonly Route[] = [
     summary: 'Begin several waits and sleeps together, so that they end in the order of their signals and times.',
     body: namedObject('WaitGroupRequest', {
       ...unnamed,
-      waits: z.array(groupedWait).max(groupMax).nullish(),
-      sleeps: z.array(groupedSleep).max(groupMax).nullish(),
+      waits: z.array(groupedWait).max(groupMax).nullish().describe('The waits for signals to begin'),
+      sleeps: z.array(groupedSleep).max(groupMax).nullish().describe('The sleeps to begin'),
     }),
     status: 200,
     answer: namedObject('WaitGroup', { steps: z.array(storedStep).describe('The waits, and then the sleeps') }),
@@ -704,7 +711,7 @@ export const workerStepRoutes: readonly Route[] = [
       'Cancel a step, call, sleep or wait, unless it has ended. Stop the function of a step first. A call is "waiting" until its child has ended.',
     body: namedObject('StepCancelRequest', {
       ...unnamed,
-      kind: stepKind,
+      kind: stepKind.describe('What to cancel'),
       ...waitIdentity,
       name: name.optional().describe('Its name. For a wait, this and the next fields are as in "waits"'),
       isUnknown: z.boolean().optional().describe('The marked try may have had its effect all the same'),
@@ -729,7 +736,7 @@ export const workerStepRoutes: readonly Route[] = [
     summary: 'Submit a child of a run, once, or get the state of the call.',
     body: namedObject('CallRequest', {
       ...traced,
-      run: childSubmission,
+      run: childSubmission.describe('The child run, which may name another "app". It inherits the labels of this run'),
       cancellable: z
         .boolean()
         .default(true)
@@ -806,7 +813,10 @@ export const workerStepRoutes: readonly Route[] = [
       leaseToken,
       knownEntries: knownEntries.optional(),
       accepted,
-      mismatch: namedObject('Mismatch', { step: name, missing: name })
+      mismatch: namedObject('Mismatch', {
+        step: name.describe('What the code wants to begin'),
+        missing: name.describe('The stored step that the code has not come to'),
+      })
         .optional()
         .describe(
           'The first of "held" and of "missing", if these still wait. The run then goes to a worker whose code fits',
@@ -837,11 +847,16 @@ export const workerStepRoutes: readonly Route[] = [
       leaseToken,
       knownEntries,
       lingers: z.boolean().optional().describe('The code only waits. The answer then says when to suspend the run'),
-      mayBeAtWork: z.boolean().optional().describe('With "lingers": a branch may be working outside steps'),
+      mayBeAtWork: z
+        .boolean()
+        .optional()
+        .describe(
+          'With "lingers": a branch may be working outside steps. The run then also stays beside long sleeps, and for twice its "busyMs" more',
+        ),
     }),
     status: 200,
     answer: namedObject('StepChanges', {
-      steps: z.array(storedStep),
+      steps: z.array(storedStep).describe('The steps that have changed since "knownEntries"'),
       entries: z.int().describe('The "knownEntries" of the next request'),
       mustLeave: z.boolean().optional().describe('Only after "lingers": nothing has changed, so suspend the run now'),
     }),
@@ -886,7 +901,9 @@ export const workerStepRoutes: readonly Route[] = [
         .min(0)
         .max(2 ** 31)
         .optional()
-        .describe('How long the code has worked outside steps. 0 if it has failed. Without it, the run is not woken'),
+        .describe(
+          'How long the code has worked outside steps. 0 if it has failed. Without it, the run is not woken, and keeps waiting: use that for a branch that you give up for good',
+        ),
       warning: z
         .string()
         .max(errorTextMax)
