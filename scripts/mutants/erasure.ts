@@ -22,7 +22,7 @@ export const erasureMutants: MutantList = {
     },
     {
       name: 'the history returns an erased run until its file is rewritten',
-      edits: [['roles/broker/history/search.js', '!hidden.isErased(ended.run.app, entry.shard, entry.run)', 'true']],
+      edits: [['roles/broker/history/search.js', 'hidden.isErased(ended.run.app, entry.shard, entry.run)', 'false']],
     },
     {
       name: "a wipe doesn't wait for the sweep of a shard's log",

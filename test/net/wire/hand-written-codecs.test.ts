@@ -202,7 +202,8 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
     statusBytes: long.length,
   };
   const entry = entryOf({ ...view, arguments: long, result: long, status: long });
-  t.strictSame(notWritten('EndedRun', entry, { ...ended, ...cut }), ['run'], 'its payloads are cut');
+  // Its payloads are cut, and only answers have `isCandidate`.
+  t.strictSame(notWritten('EndedRun', entry, { ...ended, ...cut }), ['run', 'isCandidate']);
 });
 
 t.test('entry.ts reads the fields of EndedRun and RunView that the index needs', async (t) => {
@@ -215,6 +216,7 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'resultBytes',
     'digests',
     'statusBytes',
+    'isCandidate',
   ]);
   // biome-ignore format: one line for each field would hide the test
   t.strictSame(notRead('RunView', bytes, { ...entry, workerId: entry.worker }), [
