@@ -42,7 +42,7 @@ export class LostFires {
       job.nextFireMs = undefined;
       jobs.replan(job);
     } else if (lostFireMs !== undefined && job.nextFireMs !== undefined && job.nextFireMs <= lostFireMs) {
-      job.handled.fired(lostFireMs, false);
+      job.handled.fired(lostFireMs, false, this.#state.rules);
       job.nextFireMs = this.#planner.next(job, lostFireMs);
       // This process may lack the job's time zone.
       if (job.nextFireMs === undefined && hasPolicies) jobs.replan(job);

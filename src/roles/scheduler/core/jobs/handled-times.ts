@@ -1,5 +1,11 @@
-/** Maximum number of periods per job. More than two exist only after the wall clock has jumped several times. */
-const periodsMax = 4;
+import { replayRulesOutcomes } from '../../../../model/replay-rules.js';
+
+// Never change these limits: replay depends on them.
+/** A job with more periods than this merges two that are at most `shortGapMs` apart. Before replay rules 37, any two. */
+const usualPeriodsMax = 4;
+const shortGapMs = 60_000;
+/** Outages, changes and jumps of the clock add periods. A merge makes the job late if the clock returns into that gap. */
+const periodsMax = 32;
 
 const none: number[] = [];
 
@@ -25,8 +31,8 @@ export class HandledTimes {
    * the broker's clock, while the time of the fire depends on the scheduler's clock, which could be years ahead. One
    * period from `atMs` to that fire would mark all those years as handled.
    */
-  planned(atMs: number): void {
-    this.#begin(atMs);
+  planned(atMs: number, rules: number): void {
+    this.#begin(atMs, rules);
     this.#current = -1;
   }
 
@@ -35,8 +41,8 @@ export class HandledTimes {
    * fire then starts a new period, so the missed fires don't count as handled. They can still happen if the clock is
    * set back.
    */
-  fired(fireMs: number, hasMissed: boolean): void {
-    if (this.#current < 0) this.#begin(fireMs);
+  fired(fireMs: number, hasMissed: boolean, rules: number): void {
+    if (this.#current < 0) this.#begin(fireMs, rules);
     const bounds = this.#bounds;
     // Extend the last period that starts at or before `fireMs`. Extending an earlier period could cover unhandled
     // fires. If no period starts that early, extend the current period back to `fireMs`.
@@ -89,18 +95,19 @@ export class HandledTimes {
   }
 
   /** Starts a new period, unless an existing period already contains `atMs`. */
-  #begin(atMs: number): void {
+  #begin(atMs: number, rules: number): void {
     const before = this.#bounds;
     this.#current = this.#lastFrom(atMs);
     if (this.#current >= 0 && atMs <= before[this.#current + 1]!) return;
     const at = (this.#current += 2);
     const bounds = (this.#bounds = new Array<number>(before.length + 2));
     for (let i = 0; i < bounds.length; i++) bounds[i] = i < at ? before[i]! : i < at + 2 ? atMs : before[i - 2]!;
-    if (bounds.length <= 2 * periodsMax) return;
+    if (bounds.length <= 2 * usualPeriodsMax) return;
     // Merge the two periods with the smallest gap between them.
     let closest = 2;
     const gapBefore = (i: number): number => bounds[i]! - bounds[i - 1]!;
     for (let i = 4; i < bounds.length; i += 2) if (gapBefore(i) < gapBefore(closest)) closest = i;
+    if (rules >= replayRulesOutcomes && gapBefore(closest) > shortGapMs && bounds.length <= 2 * periodsMax) return;
     bounds.splice(closest - 1, 2);
     if (at >= closest) this.#current -= 2;
   }

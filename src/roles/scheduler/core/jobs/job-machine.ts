@@ -251,7 +251,7 @@ export class JobMachine {
     const job = this.#firing(message);
     if (job === undefined) return false;
     job.fires++;
-    job.handled.fired(message.fireMs, message.merged > 0);
+    job.handled.fired(message.fireMs, message.merged > 0, this.#state.rules);
     job.skip(SkipReason.SKIP_MERGED, message.fireMs, message.merged);
     this.#state.jobs.fired(job, message.merged > 0 ? message.fireMs : 0);
     this.#arm(job, message.nextFireMs ?? undefined);
@@ -275,7 +275,7 @@ export class JobMachine {
     job.skip(Math.min(message.reason, SkipReason.SKIP_CLOCK), fireMs, 1 + merged);
     if (job.policy.afterEndMs > 0) this.#state.jobs.replan(job);
     this.#state.jobs.fired(job, fireMs);
-    job.handled.fired(fireMs, merged > 0);
+    job.handled.fired(fireMs, merged > 0, this.#state.rules);
     this.#arm(job, nextFireMs);
     return true;
   }
@@ -338,7 +338,7 @@ export class JobMachine {
   }
 
   #plan(job: Job, nextFireMs: number | undefined, appendMs: number): void {
-    if (nextFireMs !== undefined) job.handled.planned(Math.min(appendMs, nextFireMs - 1));
+    if (nextFireMs !== undefined) job.handled.planned(Math.min(appendMs, nextFireMs - 1), this.#state.rules);
     this.#arm(job, nextFireMs);
   }
 
