@@ -32,6 +32,8 @@ function shop() {
     caught: catching(({ step }) => step('refund', refund, { cancellable: false, retry: later })),
     calling: catching(({ call }) => call('refund', { processor: 'refund', retry: later, cancellable: false })),
     across: catching(({ call }) => call('refund', { app: 'b', processor: 'refund', cancellable: false })),
+    acrossByFlow: catching(({ call }) => call('refund', { processor: 'refunding', cancellable: false })),
+    refunding: (_: unknown, { call }: ProcessorContext) => call('refund', { app: 'b', processor: 'refund' }),
     above: (_: unknown, { call }: ProcessorContext) => call('order', { processor: 'declared' }),
   };
   return { bank, processors };
@@ -138,6 +140,36 @@ t.test('a child with which a caller in another app undoes its work is neither ca
     await t.rejects(client.apps.remove('b', { erase: true }), naming(child!));
     await worker(processors, { app: 'b' });
     t.match([await client.runs.result(id), bank.tries], [{ state: 'CANCELLED' }, 2]);
+  }),
+);
+
+for (const processor of ['across', 'acrossByFlow']) {
+  t.test(`the removal of an app waits for the refund of a caller in another app: ${processor}`, (t) =>
+    onStage(async ({ client, worker, elapse }) => {
+      const { bank, processors } = shop();
+      bank.tries = 1;
+      await worker(processors);
+      const { id } = await client.runs.submit('a', { processor });
+      await elapse(3_000);
+      await client.runs.cancel(id);
+      await elapse(3_000);
+      const [child] = (await client.runs.searchPage({ app: 'b' })).runs;
+      await t.rejects(client.apps.remove('b'), naming(child!.id));
+      await worker(processors, { app: 'b' });
+      t.match([await client.runs.result(id), bank.tries], [{ state: 'CANCELLED', isUndoIncomplete: undefined }, 2]);
+      await client.apps.remove('b');
+    }),
+  );
+}
+
+t.test('the removal of an app cancels a child that is no refund', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    await worker(shop().processors);
+    await client.runs.submit('a', { processor: 'refunding' });
+    await elapse(3_000);
+    const [child] = (await client.runs.searchPage({ app: 'b' })).runs;
+    await client.apps.remove('b');
+    t.match(await client.runs.get(child!.id), { state: 'CANCELLED' });
   }),
 );
 

@@ -1,6 +1,6 @@
 /** Without `force`, neither an erasure nor the removal of an app may cut an undoing off. The shard refuses such a record. */
 import { eachBelow, type Sliced } from '../../../../base/sliced.js';
-import { replayRulesStopping } from '../../../../model/replay-rules.js';
+import { replayRulesOutcomes, replayRulesStopping } from '../../../../model/replay-rules.js';
 import { newestFirst } from '../runs/saved-runs.js';
 import type { Tables } from '../shard-state.js';
 import { stopOf } from '../stops/stored-stop.js';
@@ -12,17 +12,25 @@ export function mayUndo(state: Tables<'runs' | 'journals' | 'stopFacts'>, row: n
   return !stopOf(state, row).isForced;
 }
 
-type State = Tables<'runs' | 'queues' | 'journals' | 'stopFacts' | 'rules'>;
+/** True for a child with which a run above it may undo its work. */
+function servesUndoing({ runs, relations }: Tables<'runs' | 'relations'>, row: number): boolean {
+  if (relations.callers.size === 0 || !runs.isLive(row) || runs.isCancelled(row)) return false;
+  return relations.callers.get(row)?.isUndoing === true;
+}
+
+type State = Tables<'runs' | 'relations' | 'queues' | 'journals' | 'stopFacts' | 'rules'>;
 
 /** Returns why these runs of the app, or all of them, can't be ended without `force`, or ''. */
 export function* cutOffProblem(state: State, appId: number, given?: readonly number[]): Sliced<string> {
   const { runs, queues, rules } = state;
   if (rules < replayRulesStopping) return '';
   const ids = given ?? (yield* newestFirst(runs, (row) => runs.isLive(row) && queues.of(row).app.id === appId));
+  const sparesRefunds = given === undefined && rules >= replayRulesOutcomes;
   let count = 0;
   yield* eachBelow(ids.length, (i) => {
     const row = runs.find(ids.at(i)!);
-    if (row !== 0 && queues.of(row).app.id === appId && mayUndo(state, row)) count++;
+    if (row === 0 || queues.of(row).app.id !== appId) return;
+    if (mayUndo(state, row) || (sparesRefunds && servesUndoing(state, row))) count++;
   });
   if (count === 0) return '';
   return `that would cut off the undoing of ${count} of the app's runs: cancel them, and repeat it when they have ended`;

@@ -9,7 +9,7 @@ import { NumberList } from '../../../../base/number-list.js';
 import { SetMap } from '../../../../base/set-map.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { type ChildEnd, childEndOf, flagsOf } from '../../../../model/marks.js';
-import { replayRulesBudgets, replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesBudgets, replayRulesOutcomes, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { inParts } from '../checkpoints/section.js';
 import type { ReadyQueues } from '../dispatch/ready-queue.js';
@@ -194,14 +194,20 @@ export class Calls {
     const { runs, queues, relations } = this.#state;
     const row = runs.find(run);
     const appId = queues.of(row).app.id;
-    const { depth = 0, heldKeys = [] } = relations.callers.get(row) ?? {};
+    const { depth = 0, heldKeys = [], isUndoing = false } = relations.callers.get(row) ?? {};
     const key = isLimiting(limitsOf(this.#state, row)) ? limitKeyOf(this.#state, row) : '';
     const own = this.#state.rules >= replayRulesBudgets ? this.#state.lines.heldBy(row) : [];
     if (key !== '') own.push(heldKeyForms(appId, key, this.#state.rules)[0]);
     const ancestors = ancestorsOfChild(this.#state, row, run, place);
     return {
       appId,
-      caller: { run, depth: depth + 1, ancestors, heldKeys: own.length > 0 ? [...heldKeys, ...own] : heldKeys },
+      caller: {
+        run,
+        depth: depth + 1,
+        ancestors,
+        heldKeys: own.length > 0 ? [...heldKeys, ...own] : heldKeys,
+        ...(this.#state.rules >= replayRulesOutcomes && (isUndoing || runs.isCancelled(row)) && { isUndoing: true }),
+      },
     };
   }
 
