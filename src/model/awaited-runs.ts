@@ -65,8 +65,6 @@ export function waitsForSlot({ waitReason }: AwaitedRun): boolean {
 export function waitsBehind({ waitReason }: AwaitedRun, runId: string): boolean {
   const reason = usualReason(waitReason);
   if (!hasCode(reason, 'orderTurn', 'debounceTurn', 'jobTurn', 'descendantEnd')) return false;
-  // The server waives such an order once it has heard of the wait.
-  if (reason!['orderedBy'] === 'server') return false;
   return `${reason!['shard']}:${reason!['run']}` === runId;
 }
 

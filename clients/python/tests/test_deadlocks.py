@@ -118,16 +118,12 @@ def test_steps_inside_steps_take_budgets_in_opposite_orders(client: taskd.Client
             client.result(each, timeout=60)
 
 
-@pytest.mark.parametrize("ordered", [True, False], ids=["ordered", "budget"])
-def test_a_run_by_name_does_not_wait_for_its_caller(
-    client: taskd.Client, server: Taskd, app: str, ordered: bool
-) -> None:
-    client.budgets.put(app, "one", concurrency=1)
+def test_a_run_by_name_keeps_the_order_that_its_caller_holds(client: taskd.Client, server: Taskd, app: str) -> None:
     worker = taskd.Worker(app, url=server.url, slots=3)
 
-    @worker.task(attempts_max=1, key="k", ordered=ordered, uses={} if ordered else {"one": 1})
+    @worker.task(attempts_max=1, key="k", ordered=True)
     def nests(ctx: taskd.Context, depth: int) -> Any:
         return depth and 1 + client.result(client.submit(app, "nests", depth - 1))
 
-    with worker:
-        assert client.result(client.submit(app, "nests", 2), timeout=60) == 2
+    with worker, pytest.raises(taskd.RunFailed, match="wait for ever"):
+        client.result(client.submit(app, "nests", 1), timeout=60)

@@ -902,9 +902,7 @@ class _ResultWait(ExitStack):
             if reason.get("code") == "runDeadlock":
                 reason = reason.get("first") or {}
             is_in_line = reason.get("code") in ("orderTurn", "debounceTurn", "jobTurn", "descendantEnd")
-            # The server waives an order that it has given, once it has heard of the wait.
-            may_end = self._is_timed or reason.get("orderedBy") == "server"
-            if is_in_line and not may_end and f"{reason.get('shard')}:{reason.get('run')}" == self._own_id:
+            if is_in_line and not self._is_timed and f"{reason.get('shard')}:{reason.get('run')}" == self._own_id:
                 raise InvalidRequest(
                     f"run {run.id} can't start until this processor's run {self._own_id} has ended, so result() would"
                     " wait for ever: don't wait for it, or give it another key or job"

@@ -21,7 +21,6 @@ import type { WorkerHeartbeats } from './dispatch/worker-heartbeats.js';
 import type { EffectQueue } from './effects.js';
 import type { LateStarts } from './runs/late-starts.js';
 import type { TaskEntry } from './tasks/task-table.js';
-import type { Waiver } from './tasks/waivable.js';
 import type { Timers } from './timers/timers.js';
 
 /** The parts of an `Ownership` that holds, queries and its other parts share. */
@@ -49,9 +48,12 @@ export interface Owner {
     mixed(): Iterable<[appId: number, names: ReadonlySet<string>]>;
   };
   /** See tasks/preparations.ts. */
-  readonly preparations: { hold(row: number): void; oldest(): Iterable<number>; unfinished(): TaskEntry[] };
-  /** See tasks/waivers.ts. */
-  readonly waivers: { add(waiver: Waiver): void };
+  readonly preparations: {
+    hold(row: number): void;
+    oldest(): Iterable<number>;
+    unfinished(): TaskEntry[];
+    readonly unplaced: ReadonlyMap<number, { readonly run: number; readonly task: TaskEntry }>;
+  };
   readonly mismatches: Mismatches;
   readonly reports: PendingReports;
   readonly heartbeats: WorkerHeartbeats;

@@ -80,7 +80,6 @@ import { WaitTimers } from './steps/wait-timers.js';
 import { Declarations } from './tasks/declarations.js';
 import { Preparations } from './tasks/preparations.js';
 import type { HomeTasks } from './tasks/task-copies.js';
-import { Waivers } from './tasks/waivers.js';
 import type { NamedTimers } from './timers/timer-sets.js';
 import { Timers } from './timers/timers.js';
 
@@ -108,7 +107,6 @@ export class Ownership implements Owner, Observer {
   readonly declarations: Declarations;
   readonly jobBatches: BatchDecider;
   readonly preparations: Preparations;
-  readonly waivers: Waivers;
   readonly reports: PendingReports;
   readonly heartbeats: WorkerHeartbeats;
   readonly lateStarts: LateStarts;
@@ -152,7 +150,6 @@ export class Ownership implements Owner, Observer {
     this.jobBatches = new BatchDecider(state, this, services);
     this.declarations = new Declarations(state, this, services.homeTasks, this.jobBatches);
     this.preparations = new Preparations(state, this, services.waiting);
-    this.waivers = new Waivers(state, decisions);
     this.reports = new PendingReports(state, sessions, effects);
     this.heartbeats = new WorkerHeartbeats(state, sessions);
     this.lateStarts = new LateStarts(state, timers, decisions, this.reports);
@@ -259,7 +256,6 @@ export class Ownership implements Owner, Observer {
     this.jobBatches.decide(shortage?.memory);
     this.jobs.decide(wallMs, monoMs, shortage);
     this.preparations.decide(shortage);
-    this.waivers.decide();
     this.#splitter.decide(monoMs, shortage);
     this.dispatcher.decide(shortage);
     return records;

@@ -7,14 +7,11 @@ import type { RunAddress, Search, ToldWait } from '../core/holds/blockers.js';
 import { Waiters } from '../core/holds/waiters.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { type Caller, type Shards, stuckCallers } from './stuck-callers.js';
-import { runsInCycles } from './wait-cycles.js';
-import { type Deadlock, namedMax, WaitGraph } from './wait-graph.js';
+import { type Deadlock, WaitGraph } from './wait-graph.js';
 import { WorkerLists } from './worker-lists.js';
 
 /** Finding the waiters visits them all, so searches share the result for this long. */
 const waitersMs = 500;
-/** Minimum time between two searches for settings to waive. */
-const waiveMs = 900;
 
 /**
  * Connects the searches for deadlocks to the shards, and serves FindDeadlock and ReportWaits. Keeps the latest lists of each
@@ -27,9 +24,6 @@ export class CallDeadlocks {
   readonly #drivers: readonly ShardDriver[];
   readonly #callers: WorkerLists<Caller>;
   readonly #told: WorkerLists<ToldWait>;
-  /** Like `#told`, with the waits that a timeout or a signal may end. */
-  readonly #anyWaits: WorkerLists<ToldWait>;
-  #waiveAtMs = Number.NEGATIVE_INFINITY;
   #waiters = new Waiters();
   #waitersUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -37,7 +31,6 @@ export class CallDeadlocks {
     this.#clock = clock;
     this.#callers = new WorkerLists(clock, 2_000);
     this.#told = new WorkerLists(clock, 5_000);
-    this.#anyWaits = new WorkerLists(clock, 5_000);
     const at: Shards['at'] = (shard) => (drivers[shard]?.isCurrent ? drivers[shard].core.slots : undefined);
     this.#shards = { at, homeOf: (appId) => at(apps.withId(appId)?.shard ?? -1) };
     this.#drivers = drivers;
@@ -49,25 +42,23 @@ export class CallDeadlocks {
 
   get waiters(): Waiters {
     if (this.#clock.monotonicMs() < this.#waitersUntilMs) return this.#waiters;
-    this.#waiters = this.#filled(new Waiters(), this.#told.all());
+    this.#waiters = this.#findWaiters();
     this.#waitersUntilMs = this.#clock.monotonicMs() + waitersMs;
     return this.#waiters;
   }
 
-  /** Names the deadlock in or behind which a run is stuck, unless a waiver is about to end it. */
+  /** Names the deadlock in or behind which a run is stuck. */
   reasonOf(address: RunAddress): Deadlock['reason'] | undefined {
     const diagnosis = this.graph.diagnose(address, this.#clock.monotonicMs());
-    if (typeof diagnosis === 'string') return undefined;
-    const mayWaive = ({ shard, run }: RunAddress): boolean =>
-      this.#shards.at(shard)?.waiverFor(run, this.#search(shard, this.waiters)) !== undefined;
-    return diagnosis.cycle.slice(0, namedMax).some(mayWaive) ? undefined : diagnosis.reason;
+    return typeof diagnosis === 'string' ? undefined : diagnosis.reason;
   }
 
-  #filled(waiters: Waiters, reported: readonly ToldWait[]): Waiters {
+  #findWaiters(): Waiters {
+    const waiters = new Waiters();
     const inSteps = this.#callers.all().map(({ worker: { appId, workerId }, ...lease }): ToldWait => {
       return { appId, workerId, leases: [lease], runs: [], payments: undefined };
     });
-    for (const told of [...reported, ...inSteps]) {
+    for (const told of [...this.#told.all(), ...inSteps]) {
       for (const lease of told.leases) this.#shards.at(lease.shard)?.addTold(waiters, lease, told);
     }
     for (const { shard } of this.#drivers) this.#shards.at(shard)?.addUnpaid(waiters, shard);
@@ -80,27 +71,12 @@ export class CallDeadlocks {
 
   readonly #concurrencyOf = (appId: number): number => this.#shards.homeOf(appId)?.concurrency(appId) ?? 0;
 
-  /** Ends the cycles of waits that pass through a waivable setting: see core/tasks/waivers.ts. */
-  #waive(): void {
-    if (this.#clock.monotonicMs() < this.#waiveAtMs) return;
-    this.#waiveAtMs = this.#clock.monotonicMs() + waiveMs;
-    const { at } = this.#shards;
-    const waiters = this.#filled(new Waiters(true), this.#anyWaits.all());
-    const starts = this.#drivers.flatMap(({ shard }) => Array.from(waiters.runsIn(shard), (run) => ({ shard, run })));
-    const found = runsInCycles(starts, ({ shard, run }) => at(shard)?.blockersOf(run, this.#search(shard, waiters)));
-    for (const { shard, run } of found) {
-      const waiver = at(shard)!.waiverFor(run, this.#search(shard, waiters));
-      if (waiver !== undefined && at(shard)!.waive(waiver)) this.#drivers[shard]!.planEffects();
-    }
-  }
-
   find(worker: SessionInfo | undefined, request: taskd.FindDeadlockRequest): taskd.IFindDeadlockResponse {
     if (worker === undefined) return { isStuck: [] };
     const callers = (request.callers as taskd.AwaitedCalls[]).map(({ shard, run, token, calls }) => {
       return { shard, run, token, calls, worker };
     });
     this.#callers.set(worker, callers);
-    this.#waive();
     const stuck = new Set(stuckCallers(this.#shards, this.#callers.all()));
     return { isStuck: callers.map((caller) => stuck.has(caller)) };
   }
@@ -119,19 +95,6 @@ export class CallDeadlocks {
     const told = toldIn(request.calls);
     this.#told.set(worker, told);
     const all = [...told, ...toldIn(request.timedCalls)];
-    this.#anyWaits.set(worker, joinedByCall(all));
     if (driver.core.slots.lendPlaces(driver.shard, all)) driver.planEffects();
-    this.#waive();
   }
-}
-
-/** A call of a processor is listed twice if it has both endless and timed waits. */
-function joinedByCall(waits: readonly ToldWait[]): ToldWait[] {
-  const byLease = new Map<string, ToldWait>();
-  for (const told of waits) {
-    const key = `${told.leases[0]?.shard}:${told.leases[0]?.run}`;
-    const { runs = [], payments = [] } = byLease.get(key) ?? {};
-    byLease.set(key, { ...told, runs: [...runs, ...told.runs], payments: new Set([...payments, ...told.payments!]) });
-  }
-  return [...byLease.values()];
 }

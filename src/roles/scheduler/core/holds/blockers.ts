@@ -42,8 +42,6 @@ export interface Share {
 
 /** See waiters.ts. */
 export interface KnownWaiters {
-  /** True if a wait also counts when a timeout or a deadline would end it. */
-  readonly countsTimed: boolean;
   /** `limit` is a budget, an account or the id of an app. */
   shareOf(limit: Budget | number): Readonly<Share> | undefined;
   /** Undefined unless the run is a waiter, and still has the same lease. */

@@ -31,7 +31,7 @@ import { keyHold, tenantHold } from './key-holds.js';
 import { appLimitHold } from './limits.js';
 import { childrenHold, debounceHold, jobTurnHold, orderHold, partsHold, windDownHold } from './other-runs.js';
 import { attemptHold, timeHold } from './own-waits.js';
-import { preparationHold } from './preparation-hold.js';
+import { earlierKeyHold, preparationHold } from './preparation-hold.js';
 import { memoryHold, pauseHold, stepMemoryHold, taskCopyHold, throttleHold } from './stops.js';
 import { leaseWriteHold, noWorkerHold, slotHold } from './worker-holds.js';
 
@@ -60,6 +60,7 @@ export const holds: readonly Hold[] = [
   taskCopyHold,
   misfitHold,
   noWorkerHold,
+  earlierKeyHold,
   budgetHold,
   tenantHold,
   keyHold,
@@ -152,7 +153,7 @@ export function blockersOf(state: ShardState, owner: Owner, run: number, search:
   if (row === 0 || !state.runs.isLive(row)) return undefined;
   // Such a run would seem to wait for its own former share.
   if (search.waiters.hasLeft(state, search.shard, row)) return undefined;
-  if (!search.waiters.countsTimed && endsByItself(state, row)) return undefined;
+  if (endsByItself(state, row)) return undefined;
   for (const hold of holds) {
     const blockers = hold.blockers?.(state, owner, row, search);
     if (blockers !== undefined) return blockers;

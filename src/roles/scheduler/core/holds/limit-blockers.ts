@@ -12,12 +12,6 @@ export function budgetBlockers(state: ShardState, owner: Owner, row: number, sea
   return chargeBlockers(state.budgets.chargesOf(row), owner.budgetTurns.waitReason(row), search);
 }
 
-/** The names of the budgets for which `budgetBlockers` finds blockers. */
-export function blockedBudgets({ budgets }: ShardState, owner: Owner, row: number, search: Search): string[] {
-  const reason = owner.budgetTurns.waitReason(row);
-  return budgets.chargesOf(row).flatMap((each) => (chargeBlockers([each], reason, search) ? each.budget.name : []));
-}
-
 /** For a leased run that can do nothing until it has paid. */
 export function paymentBlockers({ payments }: Owner, row: number, search: Search): Blockers | undefined {
   const charges = payments.chargesBlocking(row);

@@ -8,7 +8,6 @@ import type { PartGroup } from '../runs/part-group.js';
 import { Flag, Place, Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
 import type { WindDown, WindDowns } from '../steps/wind-downs.js';
-import { isOrderWaivable } from '../tasks/waivable.js';
 import { type Blockers, childrenBlockers, noBlockers, type RunAddress } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
 import { needsOf, pausedWorkersReason } from './worker-holds.js';
@@ -22,10 +21,7 @@ export const orderHold: Hold = {
   stages: Stage.EARLY,
   keeps: ({ runs, lines }, row) =>
     lines.predecessor(row) === 0 || runs.hasTrait(row, Trait.PARENT) ? undefined : 'held',
-  reason(state, _owner, row) {
-    const reason = state.runs.hasPlace(row, Place.HELD) ? state.lines.waitReason(row) : undefined;
-    return reason?.code === 'orderTurn' && isOrderWaivable(state, row) ? { ...reason, orderedBy: 'server' } : reason;
-  },
+  reason: ({ runs, lines }, _owner, row) => (runs.hasPlace(row, Place.HELD) ? lines.waitReason(row) : undefined),
   blockers: ({ lines }, _owner, row, { shard }) => one(shard, lines.waitReason(row)?.run ?? -1),
   eachDue: ({ lines }, _owner, visit) => lines.eachNext((row) => visit(row, 1)),
 };

@@ -1,6 +1,8 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { Owner } from '../owner.js';
 import { Place } from '../runs/run-table.js';
-import { lackedBits, taskOf } from '../tasks/fixed-settings.js';
+import type { ShardState } from '../shard-state.js';
+import { hasBegun, lackedBits, taskOf } from '../tasks/fixed-settings.js';
 import { type Hold, Stage } from './hold.js';
 
 /** A run that lacks fixed settings of its task stays READY, but gets no lease. See tasks/preparations.ts. */
@@ -24,3 +26,21 @@ export const preparationHold: Hold = {
     for (const row of preparations.oldest()) if (row !== 0 && runs.hasPlace(row, Place.HELD)) visit(row, 1);
   },
 };
+
+/** An ordered run doesn't begin while an earlier run may yet join its key. See tasks/preparations.ts. */
+export const earlierKeyHold: Hold = {
+  stages: Stage.QUEUED,
+  concerns: (_state, { preparations: { unplaced } }, { app }) => unplaced.size > 0 && unplaced.has(app.id),
+  check: (state, owner, row) => (awaitedTask(state, owner, row) === undefined ? 'start' : 'wait'),
+  reason(state, owner, row) {
+    const processor = awaitedTask(state, owner, row);
+    return processor === undefined ? undefined : { code: 'earlierKey', processor };
+  },
+};
+
+function awaitedTask(state: ShardState, { preparations }: Owner, row: number): string | undefined {
+  const { runs, queues } = state;
+  const earlier = preparations.unplaced.get(queues.of(row).app.id);
+  if (earlier === undefined || earlier.run >= runs.id.get(row)) return undefined;
+  return runs.policyOf(row)?.ordered && !hasBegun(state, row) ? earlier.task.name : undefined;
+}

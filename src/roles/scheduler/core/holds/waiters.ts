@@ -11,16 +11,11 @@ import type { KnownWaiters, RunAddress, Share, ToldWait } from './blockers.js';
 
 /** The waiters of all shards at one moment. */
 export class Waiters implements KnownWaiters {
-  readonly countsTimed: boolean;
   /** By shard and run. `told` is undefined for a run that waits to pay. */
   readonly #byShard = new Map<number, Map<number, { readonly token: number; readonly told: ToldWait | undefined }>>();
   readonly #shares = new Map<Budget | number, Share>();
   /** The runs of a batch have one payment. */
   readonly #counted = new Set<Payment>();
-
-  constructor(countsTimed = false) {
-    this.countsTimed = countsTimed;
-  }
 
   shareOf(limit: Budget | number): Readonly<Share> | undefined {
     return this.#shares.get(limit);
@@ -44,7 +39,7 @@ export class Waiters implements KnownWaiters {
   addTold(state: ShardState, { shard, run, token }: ToldWait['leases'][number], told: ToldWait): void {
     const { runs, queues, workers, specs, payments } = state;
     const row = payments.rowOf({ run, token });
-    if (row === 0 || (!this.countsTimed && specs.at(runs.spec.get(row)).timeoutMs > 0)) return;
+    if (row === 0 || specs.at(runs.spec.get(row)).timeoutMs > 0) return;
     const { app } = queues.of(row);
     if (app.id !== told.appId || workers.at(runs.worker.get(row)).workerId !== told.workerId) return;
     const isKept = ({ name }: Payment): boolean => told.payments?.has(name) !== false;
@@ -56,7 +51,7 @@ export class Waiters implements KnownWaiters {
     const { runs, specs } = state;
     for (const row of payments.askingRows()) {
       const mayExpire = starts.isWaiting(row) ? lateStarts.applies(row) : specs.at(runs.spec.get(row)).timeoutMs > 0;
-      if ((mayExpire && !this.countsTimed) || payments.chargesBlocking(row) === undefined) continue;
+      if (mayExpire || payments.chargesBlocking(row) === undefined) continue;
       this.#add(state, shard, row, undefined, state.payments.of(runs.lease.get(row)));
     }
   }

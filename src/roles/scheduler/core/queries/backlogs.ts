@@ -89,7 +89,6 @@ export class Backlogs {
         shareOf: (limit) => (shares ??= this.#shares(owner)).get(limit),
         find: () => undefined,
         hasLeft: () => false,
-        countsTimed: false,
       },
       concurrencyOf: (appId) => this.#state.queues.app(appId).limits?.concurrency ?? 0,
     };

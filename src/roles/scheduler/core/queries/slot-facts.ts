@@ -3,18 +3,16 @@ import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import { offers, type Session, type SessionInfo } from '../dispatch/session.js';
 import { type Blockers, childOf, type RunAddress, type Search, type ToldWait } from '../holds/blockers.js';
 import { blockersOf } from '../holds/holds.js';
-import { blockedBudgets } from '../holds/limit-blockers.js';
 import type { Waiters } from '../holds/waiters.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
-import { isOrderWaivable, type Waiver, waivableBudgets } from '../tasks/waivable.js';
 
 /** What a live run needs in order to end. */
 export interface Needs {
   readonly queue: ReadyQueue;
   /** Undefined unless the run is leased. */
   readonly lease: { readonly token: number; readonly workerId: string } | undefined;
-  /** What the run's lease takes from its budgets. Before the lease, only those that can't be waived. */
+  /** What the run's lease takes from its budgets. */
   readonly charges: readonly Charge[];
   /** The children or parts of a run that waits for nothing else. */
   readonly awaited: readonly RunAddress[];
@@ -90,24 +88,6 @@ export class SlotFacts {
     return limitChanges.hasWork;
   }
 
-  /** What the run may go without, of the things that block it. Undefined if there is nothing. */
-  waiverFor(run: number, search: Search): Waiver | undefined {
-    const state = this.#state;
-    const row = state.runs.find(run);
-    if (row === 0 || !state.runs.isWaiting(row) || state.journals.isSuspended(row)) return undefined;
-    if (state.lines.waitReason(row)?.code === 'orderTurn')
-      return isOrderWaivable(state, row) ? { run, ordered: true, budgets: [] } : undefined;
-    const waivable = waivableBudgets(state, row);
-    const budgets = blockedBudgets(state, this.#owner, row, search).filter((name) => waivable.includes(name));
-    return budgets.length === 0 ? undefined : { run, ordered: false, budgets };
-  }
-
-  /** Returns true if this process owns the shard. It then needs a round. */
-  waive(waiver: Waiver): boolean {
-    if (this.#owner.isActive) this.#owner.waivers.add(waiver);
-    return this.#owner.isActive;
-  }
-
   addUnpaid(waiters: Waiters, shard: number): void {
     waiters.addUnpaid(this.#state, this.#owner, shard);
   }
@@ -129,13 +109,7 @@ export class SlotFacts {
     const awaited = journals.isSuspended(row)
       ? Array.from(journals.of(row)!.waits?.values() ?? [], ({ id }) => this.childOf(shard, id))
       : parts.flatMap((part) => (part?.state === 0 ? [{ shard, run: part.run }] : []));
-    const waivable = waivableBudgets(this.#state, row);
-    return {
-      queue,
-      lease: undefined,
-      charges: charges.filter(({ budget }) => !waivable.includes(budget.name)),
-      awaited,
-    };
+    return { queue, lease: undefined, charges, awaited };
   }
 
   /**

@@ -22,6 +22,10 @@ export class LinePlaces {
     return this.#size === 0;
   }
 
+  has(row: number): boolean {
+    return this.#size > 0 && this.#places.get(row) !== undefined;
+  }
+
   of(row: number): number {
     return this.#places.get(row) ?? this.#runs.id.get(row);
   }

@@ -10,7 +10,9 @@ export class NamedLists {
   /** By the slot of a name. Each run of the list has one reference to it. */
   readonly #first = new WordColumn();
   readonly #last = new WordColumn();
-  readonly #names = new KeyTable(0, [this.#first, this.#last]);
+  /** The row that `insert` has added last. It may have left the list. */
+  readonly #inserted = new WordColumn();
+  readonly #names = new KeyTable(0, [this.#first, this.#last, this.#inserted]);
   /** By row. */
   readonly #slot = new WordColumn();
   readonly #previous = new WordColumn();
@@ -59,6 +61,29 @@ export class NamedLists {
     this.#slot.set(row, slot);
     this.#link(slot, this.#last.get(slot), row);
     this.#link(slot, row, 0);
+  }
+
+  /**
+   * Like `push`, for a list that is sorted by `placeOf`. The search begins both at the end and at the last insertion, so
+   * that insertions with rising places pass the list only once.
+   */
+  insert(name: string, row: number, placeOf: (row: number) => number): void {
+    this.push(name, row);
+    const [slot, place] = [this.#slot.get(row), placeOf(row)];
+    let back = this.#previous.get(row);
+    if (back === 0 || placeOf(back) < place) return;
+    this.#link(slot, back, 0);
+    const last = this.#inserted.get(slot);
+    const isBefore = last !== 0 && last !== row && this.#slot.get(last) === slot && placeOf(last) < place;
+    let next = isBefore ? last : this.#first.get(slot);
+    while (placeOf(next) < place) {
+      const previous = this.#previous.get(back);
+      next = placeOf(previous) < place ? back : this.#next.get(next);
+      back = previous;
+    }
+    this.#link(slot, this.#previous.get(next), row);
+    this.#link(slot, row, next);
+    this.#inserted.set(slot, row);
   }
 
   /** The run must be in a list. */

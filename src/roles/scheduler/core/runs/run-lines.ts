@@ -6,8 +6,9 @@
  *   until they are the first. For the runs of a declared task's jobs, see scheduled-rivals.ts.
  *
  * A run joins its lines when it is created, with its id as its place, and leaves them when it ends. If a RunPrepared changes
- * its key or makes it ordered, it joins them again, with that record's offset. So a run that is first stays first, and a run
- * waits only for lower places, which rules out cycles.
+ * its key or makes it ordered, it joins them again. From replay rules 37 on, an ordered run does that with its id, unless it
+ * would pass a run that has begun. Otherwise its place is that record's offset. A run waits only for lower places, which rules
+ * out cycles.
  *
  * The lines follow from the run table and the places, so checkpoints don't have them. An app gets its lines of rivals when it first
  * uses `overlap`. Until then, its runs with keys cost nothing here.
@@ -71,6 +72,17 @@ class Lines {
     this.#noteIfSecond(row);
   }
 
+  /** Adds the run by its place. Returns the row that is no longer the first of the line, or 0. */
+  insert(row: number, places: LinePlaces): number {
+    const lists = this.#lists;
+    lists.insert(this.#nameOf(row), row, (each) => places.of(each));
+    const next = lists.next(row);
+    const isFirst = lists.previous(row) === 0;
+    this.#seconds.delete(isFirst ? lists.next(next) : next);
+    this.#noteIfSecond(isFirst ? next : row);
+    return isFirst ? next : 0;
+  }
+
   /** Returns the row that has become the first of its line, or 0. */
   remove(row: number): number {
     const lists = this.#lists;
@@ -112,8 +124,10 @@ const orderedName = (appId: number, key: string): string => `${appId} ${key}`;
 export class RunLines {
   readonly places: LinePlaces;
   readonly #state: LineState;
-  readonly #ordered = new Lines((row) => orderedName(this.#appOf(row).id, this.#keyOf(row)));
+  readonly #ordered = new Lines((row) => this.#orderedName(row));
   readonly #rivals = new Lines((row) => this.#rivalsName(row));
+  /** The runs of each ordered line whose place is not their id. */
+  readonly #moved = new NamedLists();
   /** The work that makes each app's lines of rivals. A query that needs them during a break finishes it. */
   readonly #appsWithRivals = new WeakMap<App, Sliced>();
 
@@ -127,7 +141,10 @@ export class RunLines {
     const { runs } = this.#state;
     const policy = runs.policyOf(row);
     if (policy === undefined) return;
-    if (policy.ordered) this.#ordered.push(row);
+    if (policy.ordered) {
+      this.#ordered.push(row);
+      if (this.places.has(row)) this.#moved.push(this.#orderedName(row), row);
+    }
     if (policy.overlap !== 0) atOnce(this.listRivals(this.#appOf(row), this.places.of(row)));
     if (this.#appsWithRivals.has(this.#appOf(row)) && this.#isRival(row)) this.#rivals.push(row);
   }
@@ -137,6 +154,26 @@ export class RunLines {
     if (this.#keyOf(row) === '') return;
     this.places.set(row, place);
     this.join(row);
+  }
+
+  /**
+   * Like `joinAt`, but an ordered run keeps its id as its place. Returns the row of the run that it has passed at the front of
+   * the line, or 0. Returns undefined and does nothing if the run is too late for that.
+   */
+  joinById(row: number, hasBegun: (row: number) => boolean): number | undefined {
+    const { runs } = this.#state;
+    if (!runs.policyOf(row)?.ordered || runs.hasTrait(row, Trait.PARENT) || hasBegun(row)) return undefined;
+    const isLater = (other: number): boolean => other !== 0 && this.places.of(other) > runs.id.get(row);
+    // An earlier run that has lost its own place must not be passed.
+    if (isLater(this.#moved.last(this.#orderedName(row)))) return undefined;
+    const first = this.#ordered.first(row);
+    if (isLater(first) && hasBegun(first)) return undefined;
+    if (this.#appsWithRivals.has(this.#appOf(row)) && this.#isRival(row)) {
+      const rival = this.#rivals.first(row);
+      if (isLater(rival) && runs.policyOf(rival)!.overlap !== 0 && !runs.policyOf(rival)!.ordered) return undefined;
+      this.#rivals.insert(row, this.places);
+    }
+    return this.#ordered.insert(row, this.places);
   }
 
   /** Makes the lines after a checkpoint is loaded. `byId` has all runs, by ascending id. */
@@ -159,7 +196,7 @@ export class RunLines {
   leave(row: number, proceed: (next: number) => void): void {
     const { runs } = this.#state;
     this.places.delete(row);
-    const ordered = this.#ordered.remove(row);
+    const ordered = this.#removeOrdered(row);
     const rival = this.#rivals.remove(row);
     if (ordered !== 0 && runs.hasPlace(ordered, Place.HELD)) proceed(ordered);
     if (rival !== 0 && runs.policyOf(rival)!.overlap !== 0 && runs.hasPlace(rival, Place.HELD)) proceed(rival);
@@ -168,7 +205,7 @@ export class RunLines {
 
   /** Like `leave`, for a run that stops being ordered. It keeps its place among its rivals. */
   leaveOrder(row: number, proceed: (next: number) => void): void {
-    const next = this.#ordered.remove(row);
+    const next = this.#removeOrdered(row);
     if (next !== 0 && this.#state.runs.hasPlace(next, Place.HELD)) proceed(next);
   }
 
@@ -253,6 +290,15 @@ export class RunLines {
   /** The first row of each line for this run's key, or 0. The run itself may have ended. */
   firsts(row: number): number[] {
     return [this.#ordered.first(row), this.#rivals.first(row)];
+  }
+
+  #removeOrdered(row: number): number {
+    if (this.#moved.has(row)) this.#moved.remove(row);
+    return this.#ordered.remove(row);
+  }
+
+  #orderedName(row: number): string {
+    return orderedName(this.#appOf(row).id, this.#keyOf(row));
   }
 
   #blocking(row: number): Lines | undefined {

@@ -119,7 +119,7 @@ function isBetweenAttempts({ runs, journals }: FixedState, row: number): boolean
 }
 
 /** A parent with parts has begun, but its summary begins anew. */
-function hasBegun({ runs, journals, relations }: FixedState, row: number): boolean {
+export function hasBegun({ runs, journals, relations }: FixedState, row: number): boolean {
   if (!runs.isWaiting(row) || runs.lease.get(row) >= 0 || runs.attempts.get(row) + runs.lost.get(row) > 0) return true;
   if (runs.compensates(row) || journals.isResumed(row)) return true;
   return runs.hasTrait(row, Trait.PARENT) && relations.groups.has(row);

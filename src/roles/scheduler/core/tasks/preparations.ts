@@ -4,10 +4,14 @@
  *
  * Replay reports each new run that lacks settings. The others are found by a *scan* of the shard: after a takeover, after a
  * change of the declaration, and when a task has workers again. The runs of a task are taken in the order of their ids.
+ *
+ * A run of an ordered task may turn out to have any key. So while it is being prepared, the later ordered runs of its app
+ * don't begin. A task whose workers are away holds nothing back, or one forgotten run could stop all order in its app.
  */
 
 import { NumberList } from '../../../../base/number-list.js';
 import type { Sliced } from '../../../../base/sliced.js';
+import { replayRulesOutcomes } from '../../../../model/replay-rules.js';
 import { Bit } from '../../../../model/setting-origins.js';
 import { MemoryLevel } from '../../../../model/state-growth.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -29,6 +33,12 @@ const visitsMax = 4_096;
 const scanStepsMax = 128;
 const reviewMs = 1_000;
 
+/** The oldest run of an app that has yet to join an ordered key. `run` is -1 until that run has been found. */
+export interface Unplaced {
+  readonly run: number;
+  readonly task: TaskEntry;
+}
+
 /** The runs of one task that lack settings. A run may be listed twice, or lack nothing any more. */
 class Backlog {
   /** By the id of the run, in the order of the list. */
@@ -42,6 +52,15 @@ class Backlog {
 
   get isEmpty(): boolean {
     return this.open.size + this.#back.length === 0 && this.#taken === this.#front.length;
+  }
+
+  /** The run that `take` would return. */
+  get next(): number | undefined {
+    return this.#taken < this.#front.length
+      ? this.#front.at(this.#taken)
+      : this.#back.length > 0
+        ? this.#back.at(0)
+        : undefined;
   }
 
   push(run: number): void {
@@ -65,6 +84,8 @@ class Backlog {
 
 export class Preparations {
   readonly inquiries: Inquiries;
+  /** By the id of the app, as of the last `decide`. */
+  readonly unplaced: Map<number, Unplaced> = new Map<number, Unplaced>();
   readonly #state: ShardState;
   readonly #owner: Owner;
   readonly #waiting: RunWaiting;
@@ -72,6 +93,8 @@ export class Preparations {
   readonly #backlogs = new Map<TaskEntry, Backlog>();
   /** The tasks that need a scan. They have no backlog. */
   readonly #unscanned = new Set<TaskEntry>();
+  /** The runs of ordered tasks whose RunPrepared is not read back yet. Their backlog may be gone by then. */
+  #written: Unplaced[] = [];
   #scan: Sliced | undefined;
   #reviewAtMs = 0;
   #visits = 0;
@@ -126,6 +149,40 @@ export class Preparations {
   }
 
   decide(shortage: Shortage | undefined): void {
+    this.#prepare(shortage);
+    if (this.unplaced.size + this.#written.length + this.#backlogs.size + this.#unscanned.size > 0)
+      this.#findUnplaced();
+  }
+
+  #findUnplaced(): void {
+    const { runs, rules } = this.#state;
+    const { decisions } = this.#owner;
+    this.unplaced.clear();
+    this.#written = this.#written.filter(({ run }) => runs.find(run) !== 0 && decisions.isPending(runs.find(run)));
+    if (rules < replayRulesOutcomes) return;
+    const note = (run: number, task: TaskEntry): void => {
+      if (run < (this.unplaced.get(task.appId)?.run ?? Number.POSITIVE_INFINITY))
+        this.unplaced.set(task.appId, { run, task });
+    };
+    const lacksPlace = (run: number): boolean => {
+      const row = runs.find(run);
+      return row !== 0 && (lackedBits(this.#state, row) & (Bit.key | Bit.ordered)) !== 0;
+    };
+    for (const { run, task } of this.#written) if (lacksPlace(run)) note(run, task);
+    for (const [task, backlog] of this.#backlogs) {
+      if ((task.bits & Bit.ordered) === 0) continue;
+      const run = backlog.isScanned ? (backlog.open.keys().find(lacksPlace) ?? backlog.next) : -1;
+      if (run !== undefined) note(run, task);
+    }
+    for (const task of this.#unscanned) {
+      if ((task.bits & Bit.ordered) === 0 || !this.#hasRuns(task) || this.#workersFor(task) === undefined) continue;
+      note(-1, task);
+      this.#reviewAtMs = 0;
+      decisions.leaveWork();
+    }
+  }
+
+  #prepare(shortage: Shortage | undefined): void {
     if (this.#unscanned.size > 0 && this.#scan === undefined) this.#beginScan();
     for (let steps = 0; this.#scan !== undefined && steps < scanStepsMax; steps++)
       if (this.#scan.next().done) this.#scan = undefined;
@@ -243,6 +300,7 @@ export class Preparations {
       const message = { ...fields, epoch: ownership.epoch, run, hash: task.newest!, argumentsAt: inquiry.argumentsAt };
       decisions.addOnRun(row, taskd.RecordType.RUN_PREPARED, taskd.RunPrepared.encode(message).finish());
       inquiry.isWritten = true;
+      if (task.bits & Bit.ordered) this.#written.push({ run, task });
       if (isPostponed) open.delete(run);
     }
   }

@@ -9,7 +9,7 @@ import { usesProblem } from '../../../../model/budget-rules.js';
 import { type LabelList, labelValue } from '../../../../model/labels.js';
 import { type Computable, lackLabelOf } from '../../../../model/lack-labels.js';
 import { labelsProblem, lengthProblem, runKeyBytesMax } from '../../../../model/policy-rules.js';
-import { replayRulesDeclarations, replayRulesDefaults } from '../../../../model/replay-rules.js';
+import { replayRulesDeclarations, replayRulesDefaults, replayRulesOutcomes } from '../../../../model/replay-rules.js';
 import { Bit } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { routeOf } from '../dispatch/route.js';
@@ -27,6 +27,7 @@ import {
   fixedBits,
   fixedLabels,
   fixedPolicy,
+  hasBegun,
   lackedBits,
   named,
   namesOf,
@@ -142,8 +143,10 @@ export class RunPreparer {
     this.#give(row, task!, bits | lacked, message, policy);
     setLackLabels(runs, row, lacked);
     relations.undecided.delete(row);
+    let passed: number | undefined;
     if (changesLines) {
-      lines.joinAt(row, offset);
+      if (rules >= replayRulesOutcomes) passed = lines.joinById(row, (each) => hasBegun(this.#state, each));
+      if (passed === undefined) lines.joinAt(row, offset);
       recencies.rekeyed(row);
       if (isNewRival) cancelSubmittedRivals(this.#state, this.#machine, row, offset, appendMs);
       scheduledRivals.joined(row);
@@ -159,7 +162,20 @@ export class RunPreparer {
     const isParked = runs.hasFlag(row, Flag.PARKED);
     if (lines.predecessor(row) !== 0) waiting.scheduleNext(waiting.turns.withdraw(row));
     if (isDue || (isParked && !runs.hasFlag(row, Flag.PARKED))) waiting.due(row);
+    if (passed) this.#stepBack(passed);
     return true;
+  }
+
+  /** The run is no longer the first of its ordered key, so it gives up what it has taken on its way to a lease. */
+  #stepBack(row: number): void {
+    const { runs, gates } = this.#state;
+    const { waiting } = this.#machine;
+    const isDue = runs.state.get(row) === RunState.READY || runs.hasPlace(row, Place.HELD);
+    const isParked = runs.hasFlag(row, Flag.PARKED);
+    if (isDue) waiting.stopWaiting(row);
+    gates.release(row);
+    waiting.scheduleNext(waiting.turns.withdraw(row));
+    if (isDue || (isParked && !runs.hasFlag(row, Flag.PARKED))) waiting.due(row);
   }
 
   /** Gives the run the message's idempotency key, unless another run has it. Returns false if the owner has expected otherwise. */

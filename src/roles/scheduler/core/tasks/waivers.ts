@@ -1,56 +1,27 @@
 /**
- * A run that began by name gets its task's `ordered` and budgets from the scheduler, so its caller may know nothing of them.
- * If one of them closes a cycle of waits, the owner *waives* it with a RunWaived, and the run goes without.
- * steps/call-deadlocks.ts finds the cycles each second, so a waiver that is lost is made again.
- *
- * The mask `waivable` says which settings those are. The run's `orderTurn` has `orderedBy: 'server'`, so that clients
- * don't refuse the wait.
+ * Owners of release 0.5.0 end a deadlock with a RunWaived: a run that began by name goes without the `ordered` or the
+ * budgets that the scheduler has given it. Later owners report the deadlock instead, and only replay such records.
  */
 
+import { Bit } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Decisions } from '../decisions.js';
 import { Place } from '../runs/run-table.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { ShardState } from '../shard-state.js';
-import { isOrderWaivable, type Waiver, waivableBudgets } from './waivable.js';
-
-/** The owner's part. */
-export class Waivers {
-  readonly #state: ShardState;
-  readonly #decisions: Decisions;
-  readonly #unwritten = new Map<number, Waiver>();
-
-  constructor(state: ShardState, decisions: Decisions) {
-    this.#state = state;
-    this.#decisions = decisions;
-  }
-
-  add(waiver: Waiver): void {
-    this.#unwritten.set(waiver.run, waiver);
-  }
-
-  decide(): void {
-    if (this.#unwritten.size === 0) return;
-    const { runs, ownership } = this.#state;
-    const decisions = this.#decisions;
-    // Oldest first, so that the runs start in their order.
-    for (const waiver of [...this.#unwritten.values()].sort((a, b) => a.run - b.run)) {
-      const row = runs.find(waiver.run);
-      if (row === 0 || !runs.isWaiting(row) || decisions.isPending(row) || decisions.room === 0) continue;
-      const message = { ...waiver, epoch: ownership.epoch };
-      decisions.addOnRun(row, taskd.RecordType.RUN_WAIVED, taskd.RunWaived.encode(message).finish());
-    }
-    this.#unwritten.clear();
-  }
-}
 
 /** Applies a RunWaived. Returns false if it is void. */
-export function applyWaiver(state: ShardState, waiting: RunWaiting, { run, ordered, budgets }: Waiver): boolean {
-  const { runs, queues, gates, lines, journals } = state;
+export function applyWaiver(
+  state: ShardState,
+  waiting: RunWaiting,
+  { run, ordered, budgets }: taskd.RunWaived,
+): boolean {
+  const { runs, queues, specs, gates, lines, journals } = state;
   const row = runs.find(run);
   if (row === 0 || !runs.isWaiting(row)) return false;
-  const dropsOrder = ordered && isOrderWaivable(state, row);
-  const dropped = waivableBudgets(state, row).filter((name) => budgets.includes(name));
+  const { waivable, ownUses } = specs.at(runs.spec.get(row));
+  const dropsOrder = ordered && (waivable & Bit.ordered) !== 0 && runs.policyOf(row)?.ordered === true;
+  const uses = waivable & Bit.uses ? (runs.policyOf(row)?.uses ?? []) : [];
+  const dropped = uses.map(({ name }) => name!).filter((name) => budgets.includes(name) && !ownUses.includes(name));
   if (!dropsOrder && dropped.length === 0) return false;
 
   const isDue = runs.state.get(row) === taskd.RunState.READY || runs.hasPlace(row, Place.HELD);

@@ -1,4 +1,4 @@
-import { replayRulesDefaults, replayRulesFloor } from '../../../../../src/model/replay-rules.js';
+import { replayRulesConsole, replayRulesDefaults, replayRulesFloor } from '../../../../../src/model/replay-rules.js';
 import { Bit } from '../../../../../src/model/setting-origins.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
@@ -90,22 +90,102 @@ t.test('runs by name keep their order, whichever worker answers first', (t) => {
   t.end();
 });
 
-t.test('the place in an ordered key dates from the preparation, also after a checkpoint', (t) => {
+const withTask = (shard: DeclaredShard, processor = 'p'): number =>
+  shard.submit('acme', {
+    processor,
+    retry: { inherited: Bit.key | Bit.labels | Bit.ordered },
+    policy: { key: 'acme', ordered: true },
+  });
+const oneByOne = (runs: number[]): number[][] => runs.map((run) => [run]);
+
+for (const rules of [undefined, replayRulesConsole]) {
+  const since = rules === undefined ? 'the submit' : 'the preparation under earlier rules';
+  t.test(`the place in an ordered key dates from ${since}, also after a checkpoint`, (t) => {
+    const shard = new DeclaredShard();
+    shard.acquire('me', rules);
+    shard.client(encode.pauseApp({}));
+    shard.start(ordered);
+    const [byName, before] = [shard.submit('acme'), withTask(shard)];
+    shard.answer();
+    const later = [withTask(shard), shard.submit('acme'), withTask(shard), shard.submit('acme'), withTask(shard)];
+    const next = shard.successor();
+    next.start(ordered);
+    t.equal(next.answer(), 2);
+    next.client(encode.pauseApp({ pause: false }));
+    t.same(next.rounds(), oneByOne([...(rules === undefined ? [byName, before] : [before, byName]), ...later]));
+    t.end();
+  });
+}
+
+t.test('a later ordered run waits until the key of a run by name is known', (t) => {
   const shard = DeclaredShard.owned();
-  shard.client(encode.pauseApp({}));
-  shard.start(ordered);
-  const byName = shard.submit('acme');
-  const inherited = Bit.key | Bit.labels | Bit.ordered;
-  const withTask = () => shard.submit('acme', { retry: { inherited }, policy: { key: 'acme', ordered: true } });
-  const before = withTask();
+  shard.start([ordered, { ...ordered, name: 'q' }, { name: 'r' }, { name: 's' }]);
+  const runs = [shard.submit('acme'), withTask(shard), withTask(shard, 'q')];
+  const otherKey = shard.submit('', { processor: 'r', policy: { key: 'other', ordered: true } });
+  const unordered = shard.submit('', { processor: 's' });
+  t.same(shard.rounds(), [[unordered]]);
+  t.match(shard.core.views.run(otherKey)?.waitReason, { code: 'earlierKey', processor: 'p' });
   shard.answer();
-  const after = withTask();
-  const unprepared = shard.submit('acme');
+  const [first, ...rest] = shard.rounds();
+  t.same([first!.toSorted((a, b) => a - b), rest], [[runs[0], otherKey], oneByOne(runs.slice(1))]);
+  t.end();
+});
+
+t.test('runs by name of two tasks keep their order, whichever is answered first', (t) => {
+  const shard = DeclaredShard.owned();
+  shard.start([ordered, { ...ordered, name: 'q' }]);
+  const runs = ['p', 'q', 'p', 'q'].map((processor) => shard.submit('acme', { processor }));
+  for (const { sessionId, number } of shard.take('prepare').sort((a, b) => b.processor.localeCompare(a.processor))) {
+    shard.core.prepared(sessionId, [new taskd.PreparationAnswer({ number, key: 'acme' })]);
+    shard.settle();
+  }
+  t.same(shard.rounds(), oneByOne(runs));
+  t.end();
+});
+
+t.test('a backlog keeps its order when the first worker comes, and when one returns', (t) => {
+  const shard = DeclaredShard.owned();
+  for (let i = 0; i < 2; i++) {
+    const runs = [shard.submit('acme'), withTask(shard), shard.submit('acme'), withTask(shard)];
+    const worker = shard.start(ordered);
+    shard.answer();
+    t.same(shard.rounds(), oneByOne(runs));
+    shard.stop(worker);
+  }
+  t.end();
+});
+
+t.test('a task without workers holds no other task back, and its runs wait for one that has begun', (t) => {
+  const shard = DeclaredShard.owned();
+  shard.stop(shard.start(ordered));
+  shard.start({ ...ordered, name: 'q' });
+  const byName = [shard.submit('acme'), shard.submit('acme')];
+  const begun = withTask(shard, 'q');
+  const [dispatch] = shard.take('dispatch');
+  t.equal(dispatch?.run, begun);
+  shard.start(ordered);
+  const [first, second] = shard.take('prepare').map(({ sessionId, number }) => () => {
+    shard.core.prepared(sessionId, [new taskd.PreparationAnswer({ number, key: 'acme' })]);
+    shard.settle();
+  });
+  first!();
+  t.same(shard.take('dispatch'), []);
+  shard.client(encode.pauseApp({}));
+  shard.finish(dispatch!);
+  second!();
   const next = shard.successor();
   next.start(ordered);
-  t.equal(next.answer(), 1);
   next.client(encode.pauseApp({ pause: false }));
-  t.same(next.rounds(), [[before], [byName], [after], [unprepared]]);
+  t.same(next.rounds(), oneByOne(byName));
+  t.end();
+});
+
+t.test('a run by name that dies of its key function frees the later runs', (t) => {
+  const shard = DeclaredShard.owned();
+  shard.start(ordered);
+  const [failing, later] = [shard.submit('acme'), withTask(shard)];
+  shard.answer(() => ({ failures: [{ setting: 'key', error: 'no tenant' }] }));
+  t.same([shard.rounds(), shard.state(failing)], [[[later]], RunState.DEAD]);
   t.end();
 });
 
