@@ -32,6 +32,31 @@ t.test('each way to look at a signal counts after the abort, and none before it'
   for (const look of looks) t.same([await isNoticed(look), await isNoticed(() => {}, look)], [false, true]);
 });
 
+t.test('a look at a signal from AbortSignal.any counts too, whenever that was made', async (t) => {
+  const combined = (signal: AbortSignal) => AbortSignal.any([AbortSignal.any([signal]), new AbortController().signal]);
+  let made!: AbortSignal;
+  const make: Use = (signal) => (made = combined(signal));
+  t.equal(await isNoticed(make), false);
+  t.equal(await isNoticed(make, () => made.aborted), true);
+  t.equal(await isNoticed(make, () => combined(made).aborted), true);
+  t.equal(
+    await isNoticed(
+      () => {},
+      (signal) => combined(signal).aborted,
+    ),
+    true,
+  );
+  // Real time: the abort ends this sleep.
+  t.equal(await isNoticed((signal) => void sleep(60_000, 0, { signal: combined(signal) }).catch(() => {})), true);
+
+  const other = new AbortController();
+  const abortOther: Use = (signal) => {
+    made = AbortSignal.any([signal, other.signal]);
+    other.abort('other');
+  };
+  t.equal(await isNoticed(abortOther, () => t.equal(made.reason, 'other')), false);
+});
+
 t.test('a listener counts if it reads the signal, as that of an interrupted timer does', async (t) => {
   t.equal(await isNoticed((signal) => signal.addEventListener('abort', () => signal.reason)), true);
   // Real time: the abort ends this sleep.

@@ -47,6 +47,7 @@ t.test('each way to stop early times out in runProcessor', async (t) => {
     // Real time: the timeout of `runProcessor` ends this sleep.
     (_, { signal }) => sleep(60_000, 'all', { signal }).catch(() => 'half'),
     (_, { signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve(signal.reason.name))),
+    (_, { signal }) => early(_, { signal: AbortSignal.any([signal, new AbortController().signal]) }),
     (_, context) => early(_, context).then(() => context.restart('rest')),
     async (_, context) => [await context.step('first', () => 1), await early(_, context)],
   ];
