@@ -5,6 +5,9 @@
  * on, an execution begins nothing new until the code has asked for each step, call and true patch that was stored after the
  * latest outcome that it had at that request. Code that depends only on its arguments and outcomes is never held back.
  *
+ * Earlier entries may be passed over, as removed. But code that passes over a true patch and also the first step or call after
+ * it has not just lost the condition. It is older than the patch, and would skip the rest of its work. So it must ask for that one.
+ *
  * What is *aside* is never held back, need not be asked for, and is no latest outcome: see `Step.is_aside`.
  */
 import { crc32 } from '../base/crc32.js';
@@ -22,6 +25,9 @@ export interface CheckedPast {
 
 /** See `Step.under_way`. */
 export const hashOfName = (name: string): number => crc32(Buffer.from(name));
+
+/** Begins the name of the RESULT that stores the answer of `patched`. */
+export const patchPrefix = 'taskd.patched ';
 
 export const isAside = ({ isAside, isStatus, repliesTo }: Step): boolean =>
   !!(isAside || isStatus) || repliesTo != null;
@@ -48,6 +54,10 @@ export class PastCheck {
   readonly #unlisted = new Set<string>();
   /** The new names that were asked for while a step was `missing`. */
   readonly #held = new Set<string>();
+  /** The names of the true patches that are followed by a step or a call, by its name. */
+  #patchesBefore: Map<string, string[]> | undefined;
+  /** Those that nothing has followed so far. */
+  #lastPatches: string[] | undefined;
   #hasNew = false;
   /** True once this execution has begun its own list. */
   #hasList = false;
@@ -63,7 +73,10 @@ export class PastCheck {
     for (const hash of step.underWay ?? []) this.#listed.add(hash);
     if (!step.isChecked || !isWork(step) || id < (this.#past.checkedFrom ?? 0)) return;
     this.#hasWork = true;
-    this.#unasked.set(step.name!, index);
+    const name = step.name!;
+    this.#unasked.set(name, index);
+    if (name.startsWith(patchPrefix)) (this.#lastPatches ??= []).push(name);
+    else if (this.#lastPatches?.length) (this.#patchesBefore ??= new Map()).set(name, this.#lastPatches.splice(0));
   }
 
   /** Call this after the last `read`. */
@@ -75,13 +88,19 @@ export class PastCheck {
   asked(name: string, mayBeNew: boolean, latest: number): void {
     if (this.#unasked.size > 0) this.#unasked.delete(name);
     if (mayBeNew && this.#unasked.size > 0 && !this.#listed.has(hashOfName(name))) {
-      if (!this.#hasNew) for (const [each, index] of this.#unasked) if (index <= latest) this.#unasked.delete(each);
+      if (!this.#hasNew) this.#passOver(latest);
       this.#hasNew = true;
       this.#held.add(name);
     } else if (mayBeNew) this.#unlisted.add(name);
     if (this.#unasked.size > 0 || this.#held.size === 0) return;
     for (const each of this.#held) this.#unlisted.add(each);
     this.#held.clear();
+  }
+
+  #passOver(latest: number): void {
+    const lacksPatch = (name: string) => this.#patchesBefore?.get(name)?.some((patch) => this.#unasked.has(patch));
+    const removed = [...this.#unasked].filter(([name, index]) => index <= latest && !lacksPatch(name));
+    for (const [name] of removed) this.#unasked.delete(name);
   }
 
   get isHolding(): boolean {

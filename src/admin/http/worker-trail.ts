@@ -5,14 +5,13 @@
  * when the code gets its outcome. For a worker that sends none, the trail is inferred from the journal.
  */
 import { advanced, firstLine, type Past, type Position, placeOf, type StepFacts } from '../../model/flow-rules.js';
+import { patchPrefix } from '../../model/past-check.js';
 import { childCancelled } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Step } from '../../worker/steps/journal-link.js';
-import { patchName } from '../../worker/steps/step-keys.js';
 
 /** The step that marks the place of a cancel in a journal without open waits. */
 export const cancelName = 'taskd.cancel';
-const patchPrefix = patchName('');
 
 export interface JournalStep {
   readonly name: string;

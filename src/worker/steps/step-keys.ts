@@ -1,5 +1,7 @@
 /** The idempotency keys of steps, and the names of the entries that users don't name. */
+
 import { uuidV5, uuidV8 } from '../../base/uuids.js';
+import { patchPrefix } from '../../model/past-check.js';
 import { stepNameLengthMax } from '../../model/steps.js';
 import type { JournalStart } from './journal-link.js';
 
@@ -54,7 +56,7 @@ export function undoName(name: string): string {
 
 /** The name of the RESULT that stores the answer of `patched`. Its value is `true` or `false` in JSON, with any codec. */
 export function patchName(name: string): string {
-  return fitted('taskd.patched ', name, '');
+  return fitted(patchPrefix, name, '');
 }
 
 /** Replaces a name that leaves no room for the additions by its hash. */

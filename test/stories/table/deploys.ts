@@ -43,6 +43,24 @@ export const deploys: readonly Story[] = [
   ),
   held('the old branch of a true patch', [patch], [{ step: 'old check' }], ['new check']),
   {
+    name: 'code that lacks a true patch and the step behind it is held, also after a wait',
+    code: [{ patched: 'tax', new: [{ step: 'add tax' }] }, pause, { patched: 'tax', new: [{ step: 'pay tax' }] }, pack],
+    events: [{ waitingAt: 'pause', deploy: [pause, pack] }, cancelHeld],
+    expect: { state: 'CANCELLED', did: ['add tax'] },
+  },
+  {
+    name: 'the conditions of true patches can be removed, together with a later step',
+    code: [{ patched: 'tax' }, patch, price, pause],
+    events: [{ waitingAt: 'pause', deploy: [{ step: 'new check' }, pause, pack] }],
+    expect: { state: 'SUCCEEDED', did: ['new check', 'price', 'pack'] },
+  },
+  {
+    name: 'the step behind a true patch can be removed if the patch stays',
+    code: [patch, pause],
+    events: [{ waitingAt: 'pause', deploy: [{ patched: 'fraud' }, pause, pack] }],
+    expect: { state: 'SUCCEEDED', did: ['new check', 'pack'] },
+  },
+  {
     name: 'a step that is moved before a stored one is held',
     code: [price, pause, pack],
     events: [{ waitingAt: 'pause', deploy: [pack, price, pause] }, cancelHeld],
