@@ -27,8 +27,8 @@ export const undoMutants: readonly MutantList[] = [
   ]),
   among(['undo'], 'a refund that the cancel has refused is named', [
     `${core}/stops/left-work.js`,
-    'marks === undefined ? refused :',
-    "marks === undefined ? '' :",
+    'mayBeRefund &&',
+    'false &&',
   ]),
   among(['undo'], 'a caller names a call that has no undo for the work of its child', [
     `${core}/stops/child-work.js`,

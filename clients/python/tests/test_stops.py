@@ -223,7 +223,6 @@ def test_a_refund_in_an_except_runs_or_is_named(
         except taskd.Cancelled:
             ctx.set_status("refunding")
             ctx.step("refund", lambda _: done.append("refund"), cancellable=cancellable)
-            ctx.step("mail", done.append)
             raise
 
     if host == "kit":

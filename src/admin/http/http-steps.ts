@@ -155,7 +155,6 @@ export class HttpSteps {
   #isPastJournal = false;
   #lastBegun = '';
   #firstRefused: string | undefined;
-  #hasSpared = false;
   /** The ids of the waits that have a CANCEL. Only a call outlasts that, unless a signal was set aside. */
   readonly #cancelled = new Set<number>();
   #refusedSignal: LeftOff['refusedSignal'];
@@ -241,14 +240,13 @@ export class HttpSteps {
 
   /** See `RunReport.refused_step`. It has only what `refuses` has seen. */
   get refusedStep(): string | undefined {
-    return this.#hasSpared || this.#start.isUndoing ? undefined : this.#firstRefused;
+    return this.#firstRefused;
   }
 
   /** Like `isRefused`, for a request of the code. */
   refuses(kind: 'step' | 'call', name: string, manner: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
     const isRefused = this.isRefused(kind, name, manner);
-    if (!isRefused) this.#hasSpared ||= manner.isSpared === true;
-    else if (!manner.hasUndo) this.#firstRefused ??= name;
+    if (isRefused && !manner.hasUndo) this.#firstRefused ??= name;
     return isRefused;
   }
 

@@ -417,11 +417,11 @@ export class HttpWorker {
     if (accepted !== undefined) this.#runs.get(token)?.execution?.accept(accepted);
   }
 
-  /** See `RunReport.refused_step`. Call this before the run's report. Ignores a run that isn't cancelled, or is undoing. */
+  /** See `RunReport.refused_step`. Call this before the run's report. Ignores a run that isn't cancelled. */
   noteRefusal(token: number, step: string | undefined): void {
     const run = step === undefined ? undefined : this.#runs.get(token);
     const flow = run && AttemptContext.attemptOf(run.context).flow;
-    if (flow?.start.isCancelled && !flow.start.isUndoing) flow.refusedStep = step;
+    if (flow?.start.isCancelled) flow.refusedStep = step;
   }
 
   /** See `StepHost.wentOn`. The request may overtake that of the suspension. */

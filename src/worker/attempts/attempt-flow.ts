@@ -52,10 +52,8 @@ export class AttemptFlow {
   artifacts: Set<string> | undefined;
   /** Set before a suspension or a failure is reported. */
   leftOff: LeftOff | undefined;
-  /** See `RunReport.refused_step`. It doesn't count with `hasSparedStep`. */
+  /** See `RunReport.refused_step`. */
   refusedStep: string | undefined;
-  /** True once the code has asked for a step or a call that is not cancellable. */
-  hasSparedStep = false;
   /** The latest call of `restart`. */
   #restart: { readonly promise: StepPromise; hasFailed: boolean } | undefined;
   /** The processor's promise never settles after a suspension, so code around it must listen here. */
@@ -257,7 +255,7 @@ export class AttemptFlow {
   /** The processor has asked for something cancellable after it has got the cancel. */
   noteRefusal(kind: string, name: string, isRepeated = false): void {
     if (!isStrict(this.start) || (kind !== 'step' && kind !== 'call')) return;
-    if (!this.start.isUndoing) this.refusedStep ??= name;
+    this.refusedStep ??= name;
     const cause = this.start.isUndoing ? 'the run is undoing its steps' : 'the run is cancelled';
     const text = `${kind} "${name}" has not begun, because ${cause}: if it undoes work, give it cancellable: false`;
     this.warnOnce('refusal', isRepeated ? undefined : text);

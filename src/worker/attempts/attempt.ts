@@ -176,7 +176,7 @@ export class Attempt extends DispatchedLease {
 
   /** See `RunReport.refused_step`. */
   get refusedStep(): string | undefined {
-    return this.#flow?.hasSparedStep ? undefined : this.#flow?.refusedStep;
+    return this.#flow?.refusedStep;
   }
 
   /** See `RunReport.accepted`. */

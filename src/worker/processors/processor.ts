@@ -48,8 +48,8 @@ export interface TaskContext<
    * Aborted when the attempt should stop. Its reason is an `AttemptStopped`.
    *
    * If you read `aborted` or `reason` after the abort and then return, the attempt ends as if you had thrown the reason.
-   * So it does if you catch the error of `throwIfAborted()`. Reads by middleware, listeners and libraries count too. Reads
-   * of a signal from `AbortSignal.any` don't, and nor does a `fetch` that was under way: let their errors propagate.
+   * So it does if you catch the error of `throwIfAborted()`. Reads by middleware, listeners and libraries count too, and so
+   * do reads of a signal from `AbortSignal.any`. A `fetch` that was under way doesn't: let its error propagate.
    */
   readonly signal: AbortSignal;
   /** 1 for the first attempt. */
@@ -204,8 +204,7 @@ export type Related = RunLinks & Pick<TaskContext, 'after'>;
  * These rules hold for a flow that undoes its work in a `catch`, and has begun no step with an `undo`:
  * - A cancelled run that has stored a step _compensates_: it is CANCELLING, and what it awaits throws `AttemptStopped`.
  *   So does each later step, call, wait and `restart`. Give each step or call that undoes work `cancellable: false`.
- * - If a step or call is refused after that, and the flow has none with `cancellable: false`, the run gets
- *   `isUndoIncomplete`, and its `error` names that step.
+ * - If a step or call is refused after that, the run gets `isUndoIncomplete`, and its `error` names that step.
  * - First, taskd waits up to an hour for the steps that execute, 10 s for code outside steps, and until the cancelled
  *   children have ended. It doesn't wait for an attempt that has timed out or lost its worker.
  * - A step or child that still succeeds gives its result. A step that fails throws `AttemptStopped`, with its own error

@@ -140,7 +140,6 @@ export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
     repeatedLines: unknown[] | undefined;
     signalsRead: SignalsRead | undefined;
     leftOff: LeftOff | undefined;
-    hasSparedStep: boolean;
     ask(kind: RequestKind, name: string, second?: unknown, third?: unknown): Promise<unknown>;
     beginThrottle(thrown: unknown): EarlyThrottle | undefined;
     warnOnce(subject: string, text: string): void;

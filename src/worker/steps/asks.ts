@@ -448,8 +448,7 @@ export class Asks implements AskOwner {
     ask.slot = slot;
     if (isAwaitedAtAll(ask)) core.awaited(slot);
     this.onEntered?.(ask);
-    if (!isCancellable) attempt.flow.hasSparedStep ||= !ask.isNote && !ask.isTime;
-    else if (core.isCancelHanded && ask.undo === undefined && (slot.firstId === 0 || slot.isCancelled)) {
+    if (isCancellable && core.isCancelHanded && ask.undo === undefined && (slot.firstId === 0 || slot.isCancelled)) {
       attempt.flow.noteRefusal(kind, name, slot.isCancelled);
     }
   }

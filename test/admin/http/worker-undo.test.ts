@@ -182,7 +182,7 @@ t.test('after a cancel, only the steps and calls that are not cancellable begin'
   const both = { name: 'car', run: { processor: 'child' }, hasUndo: true, keep: true };
   t.match(await post('calls', both), refused(/keep or hasUndo/));
   await post('reports');
-  t.match(await client.runs.result(id), { state: 'CANCELLED', isUndoIncomplete: undefined });
+  t.match(await client.runs.result(id), { state: 'CANCELLED', isUndoIncomplete: true, error: /"mail" was refused/ });
 });
 
 t.test('the refund of a Python worker of 0.5.0 begins, although it lacks "cancellable"', async (t) => {

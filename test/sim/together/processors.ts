@@ -243,8 +243,6 @@ class Execution {
 
   async #undo(context: TaskContext): Promise<void> {
     const { recipe, did } = this.#call.run;
-    const problem = `steps: ${this.#call.run} begins a cancellable step after its cancel`;
-    await context.step('queued', () => this.#ledger.broken(problem)).catch(() => {});
     await this.#step(context, 'undo');
     if (recipe!.undoer === undefined) return;
     await this.#callChild(context, recipe!.undoer).catch((error: unknown) => {

@@ -34,6 +34,42 @@ export const cancels: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['book'], isUndoIncomplete: true, left: ['refund'] },
   },
   {
+    name: 'a refused refund is named, although another step is not cancellable',
+    code: [{ step: 'charge', cancellable: false }, ...booking([{ waitFor: 'paid' }], [release, { step: 'refund' }])],
+    events: [{ waitingAt: 'paid', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['charge', 'book', 'release'], isUndoIncomplete: true, left: ['refund'] },
+  },
+  ...[{}, { fails: 1, tries: 2 }].map(
+    (undo): Story => ({
+      name: `a refused refund is named, although another step has an undo${'fails' in undo ? ' that is retried' : ''}`,
+      code: [{ step: 'room', undo }, ...booking([{ waitFor: 'paid' }], [{ step: 'refund' }])],
+      events: [{ waitingAt: 'paid', cancel: true }],
+      expect: {
+        state: 'CANCELLED',
+        did: ['room', 'book', 'undo room', ...('fails' in undo ? ['undo room'] : [])],
+        isUndoIncomplete: true,
+        left: ['refund'],
+      },
+    }),
+  ),
+  {
+    name: 'a step that is refused in the undoing of a failure is not named',
+    code: [
+      { step: 'room', undo: {} },
+      { try: [{ step: 'charge', fails: 'always' }], catch: [], rethrow: true },
+    ],
+    events: [
+      {
+        during: 'charge',
+        deploy: [
+          { step: 'room', undo: {} },
+          { try: [{ step: 'charge' }], catch: [{ step: 'mail' }] },
+        ],
+      },
+    ],
+    expect: { state: 'DEAD', did: ['room', 'charge', 'undo room'], isUndoIncomplete: false },
+  },
+  {
     name: 'a loop that catches the cancel begins no further step or call',
     code: [
       { try: [{ step: 'mail 1' }], catch: [] },
@@ -137,7 +173,7 @@ export const cancels: readonly Story[] = [
       },
     ],
     events: [{ waitingAt: 'pause', cancel: true }],
-    expect: { state: 'CANCELLED', did: ['release', 'refund', 'refund'], isUndoIncomplete: false },
+    expect: { state: 'CANCELLED', did: ['release', 'refund', 'refund'], left: ['mail'] },
   },
   {
     name: 'undoing that fails is retried',
@@ -211,7 +247,7 @@ export const cancels: readonly Story[] = [
       did: ['book', 'release'],
       got: { mail: 'throws the cancel', survey: 'throws the cancel' },
       warnsOf: ['mail'],
-      isUndoIncomplete: false,
+      left: ['mail'],
     },
   },
   {

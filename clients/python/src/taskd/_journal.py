@@ -124,8 +124,6 @@ class Journal:
     has_found_stop = False
     """The code has looked for a stop, and has found one."""
     _late: LateTries | None = None
-    _has_spared_work = False
-    """The code has come to a step or a call with `cancellable=False`."""
     _refused: str | None = None
     """The first step or call without an undo that has not begun because of the cancel."""
     _latest: float = -1
@@ -259,7 +257,6 @@ class Journal:
         """The first half of `begin`. Returns what to pass to `after`."""
         name = ask.name
         self._check(name)
-        self._has_spared_work |= not (ask.is_cancellable or ask.is_nested)
         key = ""
         while True:
             stored = await self._claim(ask)
@@ -410,7 +407,6 @@ class Journal:
     ) -> Payload:
         """Opens a sleep or a call, and returns its value. An error is raised only if that is not stored."""
         ask = self.ask(kind, name, cancellable, {}, undo, catch_up=catch_up)
-        self._has_spared_work |= not cancellable
         if undo and not isinstance(fields, Exception):
             fields = fields | {"hasUndo": True}
         if not (cancellable or isinstance(fields, Exception)):
@@ -532,7 +528,7 @@ class Journal:
 
     def success_fields(self) -> Json:
         """Returns the facts from which the server decides which signals are unread, and whether work is left."""
-        if self._refused and not (self.undoing or self._has_spared_work):
+        if self._refused:
             return {"refusedStep": self._refused}
         has_steps = self._trail or self._lease.run.get("steps")
         unread = self._signal_waits.unread(dict(self.turns.stored)) if has_steps else []

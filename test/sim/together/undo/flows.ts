@@ -89,6 +89,8 @@ class Execution {
       return [stableId, ...keys];
     } catch (error) {
       const refund = async (): Promise<void> => {
+        if (catches === 'forgets' && (error as AttemptStopped).stopCause === 'cancelled')
+          this.#ledger.broken(`steps: run ${this.#trip.id} begins a cancellable step after its cancel`);
         this.#begin('refund', true);
         await elapse(this.#runtime.clock, 400);
         const effect = this.#books.effects.get(stableId);

@@ -180,9 +180,9 @@ async def _execute(
             memory.resume()
         elif not memory.is_cancelled:
             return body
-        elif "refusedStep" in body:
-            _raise_end({body["refusedStep"]: "refused", **memory.problems}, memory.stop_error)
         elif all(each in lease.run["undos"] for each in memory.undos):  # A call may have succeeded meanwhile.
+            if "refusedStep" in body and failure is None:
+                _raise_end({body["refusedStep"]: "refused", **memory.problems}, memory.stop_error)
             _raise_end(memory.problems, failure or memory.stop_error)
     raise AssertionError(f"the run has not ended after {executions_max} waits: let its loop end in this test")
 

@@ -1,6 +1,6 @@
 /** The work that a run leaves behind when it ends without success. */
 import type { ChildEnd } from '../../../../model/marks.js';
-import { replayRulesStopping, replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesOutcomes, replayRulesStopping, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReportFields } from '../hot-records.js';
 import { IncompleteUndos } from '../runs/incomplete-undos.js';
@@ -80,14 +80,17 @@ function settleUndoing(
   const { marks, undoing } = journal;
   if (undoing?.endsAttempt) runs.attempts.set(row, runs.attempts.get(row) + 1);
   if (undoing !== undefined && hasCompensated && !marks?.hasWork) stopFacts.add(row, StopFact.UNDONE);
+  // After a failure, the code has had an execution in which its `catch` could begin any step.
+  const mayBeRefund = marks === undefined || (state.rules >= replayRulesOutcomes && stop.cause !== 'failure');
   const refused =
     refusedStep &&
+    mayBeRefund &&
     `${JSON.stringify(refusedStep)} was refused after the cancel: if it undoes work, give it cancellable: false`;
-  const own = marks === undefined ? refused : marks.left(hasCompensated, undoing?.undoError);
+  const own = marks?.left(hasCompensated, undoing?.undoError);
   const byParts = answersForParts({ stopFacts }, row) && 'a part has left work behind, which its error names';
   const goesOn = undoing !== undefined && marks?.hasWork && runs.isDeadLetter(row);
   const byChildren = leftByChildren(journal, stop.isForced && !keepsEarlierRules(state, row));
-  const left = [own, ...byChildren, byParts, goesOn && 'a replay goes on undoing'].filter(Boolean).join('; ');
+  const left = [own, refused, ...byChildren, byParts, goesOn && 'a replay goes on undoing'].filter(Boolean).join('; ');
   const isCutOff = marks === undefined && (stop.isForced || isUndoing(stop)) && !hasCompensated;
   if (left !== '' || (isCutOff && journal.length + journals.facts.restarts(row) > 0))
     stopFacts.setIncomplete(row, left);
