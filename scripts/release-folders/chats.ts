@@ -14,7 +14,7 @@ import {
 import type { Effect, Program } from '../../test/support/released-declared.js';
 import { all } from '../../test/support/released-folders.js';
 import { until } from '../support/until.js';
-import { killServers, type Recording, recordTwice } from './recording.js';
+import { type Recording, recordTwice } from './recording.js';
 import { clientModule, type Life, workerModule } from './release.js';
 import { childOf, fail, reaches, submitAs, WEEK_MS, waitsFor, waitsIn } from './runs.js';
 
@@ -63,8 +63,11 @@ async function writeConversations(client: TaskdClient, app: string): Promise<voi
   await waitsIn(client, await childOf(client, chat, 'agent'), 'go');
 }
 
-/** Leaves two runs that are held, and one that may go on although its first step is renamed. */
-async function writeHeldRuns({ client, startWorker }: Life, app: string): Promise<void> {
+/**
+ * Kills the servers while two runs are held, and one has caught up with a renamed step. A worker that stops would wake
+ * them.
+ */
+async function killWithHeldRuns({ servers, client, startWorker }: Life, app: string): Promise<void> {
   const older = await startWorker(app, renamedFlow(oldEffect, 'charge'));
   const names = ['held', 'held until a catch-up', 'caught up'];
   const ids: string[] = [];
@@ -75,8 +78,10 @@ async function writeHeldRuns({ client, startWorker }: Life, app: string): Promis
   const newer = await startWorker(app, renamedFlow(oldEffect, 'bill'));
   for (const id of ids) await client.runs.signal(id, 'go');
   for (const id of ids) await waitsFor(client, id, 'mismatch');
-  await newer.drain();
   await client.runs.catchUp(ids[2]!);
+  await waitsIn(client, ids[2]!, 'packed');
+  await servers.stop('SIGKILL');
+  await newer.stop();
 }
 
 async function writeVersions({ apps, budgets, calendars }: TaskdClient, app: string): Promise<void> {
@@ -117,7 +122,6 @@ async function writeChats(life: Life, app: string): Promise<void> {
   const worker = await life.startWorker(app, chatFlows(programOf(app)));
   for (const write of [writeValues, writeLeftWork, writeConversations]) await write(life.client, app);
   await worker.drain();
-  await writeHeldRuns(life, app);
   for (const write of [writeVersions, writeGroup]) await write(life.client, app);
 }
 
@@ -139,7 +143,7 @@ async function killAtDesk(life: Life, app: string): Promise<void> {
     await until('the set is stored', async () => (await hasJob()) === hasSchedule);
     await deployed.drain();
   }
-  await killServers(life);
+  await killWithHeldRuns(life, app);
 }
 
 export const recordChats: Recording = recordTwice(chatApps, writeChats, killAtDesk);

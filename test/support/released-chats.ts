@@ -70,6 +70,7 @@ export function renamedFlow(effect: Effect, first: 'charge' | 'bill'): Processor
     order: async (name: string, { step, waitFor }) => {
       await step(first, () => effect(name, first));
       await waitFor('go');
+      if (name === 'caught up') await waitFor('packed');
       await step('ship', () => effect(name, 'ship'));
     },
   };
