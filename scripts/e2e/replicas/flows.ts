@@ -33,7 +33,9 @@ export function startPythonFlows(tree: string, url: string, app: string, note: N
   const argv = ['-B', join(root, 'scripts', 'e2e', 'replicas', 'flows.py'), url, app];
   const env = { ...process.env, PYTHONPATH: join(tree, 'clients', 'python', 'src') };
   const worker = new WatchedProcess(app, spawn(interpreter, argv, { env }));
-  process.once('exit', () => worker.process.kill('SIGKILL'));
+  const kill = (): boolean => worker.process.kill('SIGKILL');
+  process.once('exit', kill);
+  void worker.exited.then(() => process.off('exit', kill));
   const read = (line: string): undefined => void (line.startsWith('executed ') && note(line.slice('executed '.length)));
   worker.waitFor('it was stopped', read).catch(() => {});
   return worker;
