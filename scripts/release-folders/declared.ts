@@ -118,7 +118,7 @@ async function writeOffice({ client, startWorker }: Life, app: string): Promise<
     (await client.submit(tasks[task], args, { idempotencyKey: name, idempotencyMs: WEEK_MS })).id;
   const invoiceByName = (name: string) => submitAs(client, app, name, { processor: 'invoice', arguments: name });
 
-  // The first run gets its key after the second one, so it comes second in the key's order.
+  // The first run gets its key after the second one, and must still come first in the key's order.
   await apps.pause(app, { processor: 'invoice' });
   const prepared = await invoiceByName('prepared');
   await submit('invoice', 'with its key');

@@ -19,6 +19,7 @@ import { unversioned } from '../support/versions.js';
 import { type Reopened, reopen } from './released-checks.js';
 
 interface Scene extends Reopened, Program {
+  readonly release: string;
   /** The effects that this tree has had, by run. */
   readonly effects: Record<string, string[]>;
   /** `name` is the run's idempotency key. */
@@ -82,7 +83,9 @@ async function declaredSettings(t: Test, scene: Scene): Promise<void> {
 
   await startWorker(app, {}, { tasks: Object.values(officeTasks(scene)) });
   await endOf(app, 'unprepared');
-  t.strictSame(effects['invoices'], ['with its key', 'prepared', 'unprepared'], 'a prepared run keeps its place');
+  // 0.5.0 gave a run its place only with its key.
+  const firstTwo = scene.release === '0.5.0' ? ['with its key', 'prepared'] : ['prepared', 'with its key'];
+  t.strictSame(effects['invoices'], [...firstTwo, 'unprepared'], 'a prepared run keeps its place');
   t.has(await runOf('prepared'), { key: 'customer-7', labels: { preparedBy: 'old' } });
   t.has(await runOf('unprepared'), { key: 'customer-7', labels: { preparedBy: 'new' } });
 
@@ -165,7 +168,7 @@ for (const release of releasesSince('0.5.0')) {
           const effects: Scene['effects'] = {};
           const effect = (run: string, what: string): void => void (effects[run] ??= []).push(what);
           const runOf = async (run: string) => reopened.client.runs.get(await reopened.idOf(app, run));
-          const scene: Scene = { ...reopened, task, app, author: 'new', effect, effects, runOf };
+          const scene: Scene = { ...reopened, release, task, app, author: 'new', effect, effects, runOf };
           await t.test(`${app}: ${check.name}`, (t) => check(t, scene));
         }
       }
