@@ -31,7 +31,7 @@ export class WorkerSchemas {
   /** For a field's name and description, the first schema that has them. */
   readonly #firstOwners = new Map<string, string>();
 
-  /** `names` are the bodies and answers of the operations. */
+  /** `names` are the bodies and answers of the operations. Throws if a field has no description. */
   constructor(schemas: Schemas, names: readonly string[]) {
     this.#schemas = schemas;
     for (const name of names) this.#add(name);
@@ -71,7 +71,7 @@ export class WorkerSchemas {
   }
 
   #meaning(owner: string, field: string, { description, default: fallback }: Schema): string {
-    if (description === undefined) return '–';
+    if (description === undefined) throw new Error(`${owner}.${field} needs a description`);
     const key = `${field} ${description}`;
     const first = this.#firstOwners.get(key) ?? owner;
     this.#firstOwners.set(key, first);

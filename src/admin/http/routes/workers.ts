@@ -53,7 +53,7 @@ interface ReportBody extends ThrottleBody, FailureFacts {
 }
 
 const report: z.ZodType<ReportBody> = namedObject('Report', {
-  leaseToken,
+  leaseToken: leaseToken.describe('Identifies the attempt, as in the taken run'),
   ...requested({
     result: z.unknown().optional().describe('Any JSON value, limited to 64 MiB. Omit it if there is no result'),
   }),
@@ -213,14 +213,16 @@ const profileShape = {
     .default(false)
     .describe('The worker keeps its runs when its server goes away, and logs in again with "resumes"'),
   resumes: namedObject('PreviousLogin', {
-    id: z.string(),
+    id: z.string().describe('The id from the previous login'),
     running: z
       .array(leaseToken)
       .max(resumedMax)
       .describe(
         'Lease tokens of all runs that the worker has begun, and whose end is not confirmed. Any other run is started again',
       ),
-  }).optional(),
+  })
+    .optional()
+    .describe('For a resumable worker that logs in again: its previous id, and its runs'),
   silentMsMax: z
     .int()
     .min(3_000)
@@ -240,7 +242,7 @@ export const workerRoutes: readonly Route[] = [
     describedBody: namedObject('WorkerProfile', profileShape),
     status: 201,
     answer: namedObject('OpenedWorker', {
-      id: z.string(),
+      id: z.string().describe("The worker's id, which is {worker} in the other paths"),
       running: z
         .array(leaseToken)
         .optional()
@@ -284,7 +286,9 @@ export const workerRoutes: readonly Route[] = [
       waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
     }).prefault({}),
     status: 200,
-    answer: namedObject('TakenRunList', { runs: z.array(takenRun) }),
+    answer: namedObject('TakenRunList', {
+      runs: z.array(takenRun).describe('The runs to execute. Empty if none came in time'),
+    }),
     handle: ({ workers, token, path, body, gone }) =>
       workers.use(path['worker']!, token, async (worker) => {
         const runs = await worker.take(new Set(body.running), body.waitMs, gone);
@@ -297,20 +301,24 @@ export const workerRoutes: readonly Route[] = [
     id: 'exchangeRuns',
     summary: 'Report many runs and take many, without waiting for the disk. Only for resumable workers.',
     body: namedObject('ExchangeRequest', {
-      reports: z.array(report).max(batchMax).default([]),
+      reports: z.array(report).max(batchMax).default([]).describe('The ends of runs, up to 1,000'),
       returned: z
         .array(leaseToken)
         .max(batchMax)
         .default([])
         .describe('Runs that the worker has not begun, and will not'),
-      givenUp: z.array(leaseToken).max(batchMax).default([]).describe('Unfinished runs, which count as lost'),
+      givenUp: z
+        .array(leaseToken)
+        .max(batchMax)
+        .default([])
+        .describe('Runs that the worker cannot finish. They count as lost'),
       ahead: z.int().min(0).max(prefetchMax).default(0).describe('How many runs the worker wants beyond its slots'),
       drain: z.boolean().default(false).describe('The worker wants no more runs'),
       waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
     }).prefault({}),
     status: 200,
     answer: namedObject('Exchange', {
-      runs: z.array(takenRun),
+      runs: z.array(takenRun).describe('The runs to execute'),
       stop: z.array(leaseToken).describe('Runs that were cancelled or timed out'),
       timedOut: z.array(leaseToken).describe('Those of "stop" that have timed out'),
       finishStep: z.array(leaseToken).describe('Those of "stop" whose executing steps should still be finished'),
@@ -363,7 +371,7 @@ export const workerRoutes: readonly Route[] = [
     id: 'throttleRuns',
     summary: "Hold other runs back at once, if a throttled run can't be reported or suspended yet. The run goes on.",
     body: namedObject('ThrottleRequest', {
-      leaseToken,
+      leaseToken: leaseToken.describe('Identifies the attempt, as in the taken run'),
       budget: throttleFields.budget.describe("The budget to hold back. Default: the run's key, or else its processor"),
       retryAfterMs: z.int().min(0).optional().describe('How long the service takes no calls. Default: 5,000'),
     }),
