@@ -1,4 +1,5 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
+import { inParallel } from '../../base/in-parallel.js';
 import { matchesPattern } from '../../base/name-pattern.js';
 import { checkBoolean, checkFunction, checkInteger } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
@@ -8,15 +9,17 @@ import type { BulkProgress } from '../../model/generated/answers/outcomes.js';
 import { checkName } from '../../model/job-definition.js';
 import { byName } from '../../model/labels.js';
 import { checkedText } from '../../model/policy.js';
-import { deadStates, type RunState, runStates } from '../../model/run.js';
+import { deadStates, type Run, type RunState, runStates } from '../../model/run.js';
+import { selectsByWait } from '../../model/run-filter.js';
 import { parseRunId } from '../../model/run-id.js';
-import type { taskd } from '../../net/wire/generated/messages.js';
+import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type Paging, pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { DeadLetters } from './dead-letters.js';
 import { isUnfinished, type Target, targetOf } from './erased-tree.js';
 import type { Jobs } from './jobs.js';
+import type { PhasedAction, PhasedRun } from './phased-change.js';
 import { conditionNames, type RunConditions, runFilterOf } from './run-conditions.js';
 import { completed, type ErasureOutcome, type RunEraser } from './run-eraser.js';
 import type { Runs } from './runs.js';
@@ -27,6 +30,8 @@ export type { BulkProgress };
 /** Maximum number of concurrent changes. */
 const parallelMax = 200;
 const combinationsMax = 1_000;
+/** A run that has changed this often just before its action is skipped. */
+const triesMax = 10;
 
 export const jobActions = ['pause', 'resume', 'remove'] as const;
 export const runActions = ['cancel', 'replay', 'purge', 'erase', 'retry', 'catchUp'] as const;
@@ -88,7 +93,7 @@ export interface Selection {
   readonly cursorAt?: (index: number) => string;
   /**
    * Applies the action to the selected jobs or runs, and resolves with the counts. One that is gone, or whose state no
-   * longer allows the action, is skipped. Any other error rejects the call; the changes made until then remain.
+   * longer meets the conditions or allows the action, is skipped. Any other error rejects the call; the changes made until then remain.
    */
   apply(options?: ApplyOptions): Promise<BulkProgress>;
 }
@@ -98,7 +103,7 @@ type Step = (
   from: number,
   to: number,
   options: ApplyOptions,
-) => Promise<{ errors?: unknown[]; spared?: number } & Partial<ErasureOutcome>>;
+) => Promise<{ errors?: unknown[]; spared?: number; outdated?: number } & Partial<ErasureOutcome>>;
 
 interface Selected {
   readonly target: Target;
@@ -106,7 +111,16 @@ interface Selected {
   readonly isPart: boolean;
 }
 
-type RunSource = Pick<Runs, 'list' | 'matching' | 'otherAppsWith' | 'cancelIn' | 'erasing' | 'retryNow' | 'catchUp'>;
+/** Finds the selected runs that still meet the conditions on their state, by their ids. */
+type Recheck = (selected: readonly Selected[]) => Promise<Map<string, PhasedRun>>;
+
+/** How to change only the runs that still meet the conditions on their state. */
+interface Guard {
+  readonly recheck: Recheck;
+  readonly action: PhasedAction;
+}
+
+type RunSource = Pick<Runs, 'list' | 'matching' | 'otherAppsWith' | 'cancelIn' | 'erasing' | 'changeInPhase'>;
 
 const jobSelectorNames: OptionNames<JobSelector> = { name: true, processor: true, text: true, failing: true };
 const runSelectorNames: OptionNames<RunSelector> = { ...conditionNames, newerThan: true, diedUntilMs: true };
@@ -118,6 +132,7 @@ const applyNames: OptionNames<ApplyOptions> = {
   traceparent: true,
 };
 const cancellable: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'];
+const delayed: readonly RunState[] = ['SCHEDULED', 'RETRY_WAIT'];
 const statesFor: Readonly<Record<RunAction, readonly RunState[]>> = {
   cancel: cancellable,
   replay: deadStates,
@@ -202,20 +217,15 @@ export class Bulk {
     const isForDead = allowed === deadStates;
     const unprepared = new Set<string>();
     const onlyDeadLetters = isForDead || filter.onlyDeadLetters === true;
-    const pages = this.#runs.matching(
-      { ...filter, onlyDeadLetters, ...(action === 'retry' && { onlyRetrying: true }) },
-      unprepared,
-    );
+    const query = { ...filter, onlyDeadLetters, ...(action === 'retry' && { onlyRetrying: true }) };
+    const pages = this.#runs.matching(query, unprepared);
     const after = newerThan === undefined ? undefined : parseSearchCursor(newerThan);
     const found: Selected[] = [];
     let lastDiedMs = 0;
     const collect = async (): Promise<void> => {
       for await (const page of pages) {
         for (const run of page) {
-          if (run.isErased || run.endedMs >= diedUntilMs) continue;
-          // An older scheduler ignores `onlyRetrying`, and a delayed run must stay delayed.
-          if (action === 'retry' && run.state === 'SCHEDULED' && run.startedMs === 0) continue;
-          if (action === 'catchUp' && run.waitReason?.code !== 'mismatch') continue;
+          if (!appliesTo(action, run) || run.endedMs >= diedUntilMs) continue;
           if (after !== undefined && comparePositions(positionOf(run.id, run.createdMs), after) <= 0) continue;
           found.push({ target: targetOf(run), createdMs: run.createdMs, isPart: run.part !== undefined });
           lastDiedMs = Math.max(lastDiedMs, run.endedMs);
@@ -224,8 +234,14 @@ export class Bulk {
     };
     await needing(verbFor(action), collect());
     found.reverse();
+    // A run whose time has come since the selection still waits, so it still qualifies.
+    const qualifying = states.some((state) => delayed.includes(state)) ? [...states, 'READY' as const] : states;
+    const isHurry = action === 'retry' || action === 'catchUp';
+    const dependsOnState =
+      allowed.some((state) => !qualifying.includes(state)) || filter.failure || filter.worker || selectsByWait(filter);
+    const guard = !isForDead && (isHurry || dependsOnState) ? this.#guard(action, query, qualifying) : undefined;
     if (action === 'erase') {
-      const erasure = this.#erasure(app, found, filter, selectsJobs(given));
+      const erasure = this.#erasure(app, found, filter, selectsJobs(given), guard);
       return { ...noting(unprepared, given.labels ? this.#namingOtherApps(erasure, filter) : erasure), lastDiedMs };
     }
 
@@ -235,27 +251,85 @@ export class Bulk {
       ({ target, isPart }) => (action !== 'cancel' && action !== 'replay') || !isPart || !all.has(target.parent!),
     );
     const ids = chosen.map(({ target }) => target.id);
-    // A run whose time has come since the selection still waits, so it still qualifies.
-    const qualifying = states.some((state) => state !== 'RUNNING') ? [...states, 'READY' as const] : states;
-    const selection = this.#oneByOne(ids, (id, { traceparent }) => {
-      if (action === 'replay') return this.#dead.replay(id, { traceparent });
-      if (action === 'retry') return this.#runs.retryNow(id);
-      if (action === 'catchUp') return this.#runs.catchUp(id);
-      return action === 'cancel' ? this.#runs.cancelIn(id, qualifying) : this.#dead.purge(id);
-    });
+    const selection = guard
+      ? this.#selection(ids, parallelMax, async (from, to, options) => {
+          checkUnforced(options);
+          const { reached, errors } = await this.#changeGuarded(chosen.slice(from, to), guard);
+          return { errors, outdated: to - from - reached.size - errors.length };
+        })
+      : this.#oneByOne(ids, (id, { traceparent }) => {
+          if (action === 'replay') return this.#dead.replay(id, { traceparent });
+          return action === 'cancel' ? this.#runs.cancelIn(id, cancellable) : this.#dead.purge(id);
+        });
     const cursorAt = (index: number): string => formatSearchCursor(positionOf(ids[index]!, chosen[index]!.createdMs));
     return { ...noting(unprepared, selection), lastDiedMs, cursorAt };
   }
 
-  #erasure(app: string, found: readonly Selected[], filter: taskd.RunFilter.$Properties, hasJobs: boolean): Selection {
+  #guard(action: RunAction, query: taskd.RunFilter.$Properties, qualifying: readonly RunState[]): Guard {
+    const states = qualifying.map((state) => taskd.RunState[state]);
+    const recheck: Recheck = async (selected) => {
+      const ids = new Set(selected.map(({ target }) => target.id));
+      const found = new Map<string, PhasedRun>();
+      if (ids.size === 0) return found;
+      for await (const page of this.#runs.matching({ ...query, ...periodOf(selected), states, withPhases: true })) {
+        for (const run of page) if (ids.has(run.id) && appliesTo(action, run)) found.set(run.id, run);
+      }
+      return found;
+    };
+    if (action === 'retry' || action === 'catchUp')
+      return { recheck, action: action === 'retry' ? action : 'catch-up' };
+    return { recheck, action: qualifying.includes('RUNNING') ? 'cancel' : 'cancel unstarted' };
+  }
+
+  /** `reached` has the runs that were changed, and those that have ended and still match. */
+  async #changeGuarded(selected: readonly Selected[], { recheck, action }: Guard) {
+    const reached = new Set<string>();
+    const errors: unknown[] = [];
+    let refused = new Map<string, PhasedRun>();
+    for (let tries = 0; selected.length > 0 && tries < triesMax; tries++) {
+      // A run that has refused the action may have gone on to another phase that qualifies.
+      const runs = [...(await recheck(selected)).values()].filter((run) => !isSamePhase(run, refused.get(run.id)));
+      refused = new Map();
+      await inParallel(runs, parallelMax, async (run) => {
+        try {
+          if (isUnfinished(run)) await this.#runs.changeInPhase(action, run);
+          reached.add(run.id);
+        } catch (error) {
+          if (isTaskdError(error, ErrorCode.CONFLICT)) refused.set(run.id, run);
+          else errors.push(error);
+        }
+      });
+      selected = selected.filter(({ target }) => refused.has(target.id));
+    }
+    return { reached, errors };
+  }
+
+  #erasure(
+    app: string,
+    found: readonly Selected[],
+    filter: taskd.RunFilter.$Properties,
+    hasJobs: boolean,
+    guard: Guard | undefined,
+  ): Selection {
     const ids = found.map(({ target }) => target.id);
     const ofRuns = this.#selection(ids, erasedRunsMax, async (from, to, { force }) => {
-      const step = found.slice(from, to);
+      let step = found.slice(from, to);
+      const unfinished = guard ? step.filter(({ target }) => isUnfinished(target)) : [];
+      // An erasure takes many records. A cancel in the run's phase comes first, so that the run can't move on meanwhile.
+      const claim = async (roots: readonly Target[]): Promise<void> => {
+        const rootIds = new Set(roots.map(({ id }) => id));
+        const isRoot = ({ target }: Selected): boolean => rootIds.has(target.id);
+        const matching = await guard!.recheck(unfinished.filter((each) => !isRoot(each)));
+        const { reached, errors } = await this.#changeGuarded(unfinished.filter(isRoot), guard!);
+        step = step.filter(({ target }) => !isUnfinished(target) || matching.has(target.id) || reached.has(target.id));
+        for (const error of errors) if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      };
       let spared = 0;
       const erase = async (eraser: RunEraser): Promise<void> => {
-        spared = await eraser.erase(() => this.#current(step, filter));
+        spared = await eraser.erase(() => this.#current(step, filter), unfinished.length > 0 ? claim : undefined);
       };
-      return { ...(await this.#runs.erasing(erase, { force })), spared };
+      const outcome = await this.#runs.erasing(erase, { force });
+      return { ...outcome, spared, outdated: to - from - step.length };
     });
     if (!hasJobs) return ofRuns;
     const combinations = (filter.labelChoices ?? []).reduce((product, { values }) => product * values!.length, 1);
@@ -301,8 +375,9 @@ export class Bulk {
     // An erased run no longer matches, and there is nothing to wait for. Keep it, because it leads to its children.
     for (const { target } of unfinished) targets.set(target.id, { ...target, state: 'CANCELLED' });
     const ids = new Set(unfinished.map(({ target }) => target.id));
-    const period = { sinceMs: unfinished[0]!.createdMs, untilMs: unfinished.at(-1)!.createdMs + 1 };
-    for await (const page of this.#runs.matching({ ...filter, ...period, states: [] })) {
+    // A cancel changes the state, the failure and the waits, and any worker may undo the run.
+    const lasting = { ...filter, states: [], failure: 0, worker: '', waitsForSignal: '', waitsAbout: '' };
+    for await (const page of this.#runs.matching({ ...lasting, onlyMismatched: false, ...periodOf(unfinished) })) {
       for (const run of page) if (ids.has(run.id)) targets.set(run.id, targetOf(run));
     }
     return [...targets.values()];
@@ -310,7 +385,7 @@ export class Bulk {
 
   #oneByOne(ids: readonly string[], change: (id: string, options: ApplyOptions) => Promise<unknown>): Selection {
     return this.#selection(ids, parallelMax, async (from, to, options) => {
-      if (options.force) throw invalid('force is an option of the action erase: omit it');
+      checkUnforced(options);
       const outcomes = await Promise.allSettled(ids.slice(from, to).map((id) => change(id, options)));
       return { errors: outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : [])) };
     });
@@ -337,13 +412,19 @@ export class Bulk {
       if (signal?.aborted) break;
       nextMs = this.#clock.monotonicMs() + (1_000 * step) / perSecond;
       const to = Math.min(from + step, total);
-      const { errors = [], undoIncomplete = [], spared = 0, ...outcome } = await change(from, to, options);
+      const {
+        errors = [],
+        undoIncomplete = [],
+        spared = 0,
+        outdated = 0,
+        ...outcome
+      } = await change(from, to, options);
       for (const id of outcome.undoing ?? []) undoing.add(id);
       if (undoIncomplete.length > 0)
         progress.undoIncomplete = [...new Set(progress.undoIncomplete?.concat(undoIncomplete) ?? undoIncomplete)];
       const failures = errors.filter((error) => !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND));
-      progress.done += to - from - errors.length - spared;
-      progress.skipped += errors.length - failures.length;
+      progress.done += to - from - errors.length - spared - outdated;
+      progress.skipped += errors.length - failures.length + outdated;
       await onProgress?.({ ...progress });
       if (failures.length > 0) throw failures[0];
     }
@@ -352,6 +433,24 @@ export class Bulk {
       completed({ undoing: [...undoing], undoIncomplete: progress.undoIncomplete ?? [] });
     return progress;
   }
+}
+
+function appliesTo(action: RunAction, { isErased, state, startedMs, waitReason }: Run): boolean {
+  // An older scheduler ignores `onlyRetrying`, and a delayed run must stay delayed.
+  if (isErased || (action === 'retry' && state === 'SCHEDULED' && startedMs === 0)) return false;
+  return action !== 'catchUp' || waitReason?.code === 'mismatch';
+}
+
+function periodOf(selected: readonly Selected[]): { sinceMs: number; untilMs: number } {
+  return { sinceMs: selected[0]!.createdMs, untilMs: selected.at(-1)!.createdMs + 1 };
+}
+
+function isSamePhase(run: PhasedRun, earlier: PhasedRun | undefined): boolean {
+  return run.state === earlier?.state && JSON.stringify(run.phase) === JSON.stringify(earlier.phase);
+}
+
+function checkUnforced({ force }: ApplyOptions): void {
+  if (force) throw invalid('force is an option of the action erase: omit it');
 }
 
 function noting(unprepared: ReadonlySet<string>, selection: Selection): Selection {

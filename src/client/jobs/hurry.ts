@@ -7,13 +7,14 @@ import { parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { ShardLog } from './shard-log.js';
 
-/** Implements `runs.retryNow` and `runs.catchUp`. `find` looks the run up. */
+/** Implements `runs.retryNow` and `runs.catchUp`. `find` looks the run up. For `phase`, see `RunHurry`. */
 export async function hurry(
   how: 'retry' | 'catch-up',
   schedulers: Schedulers,
   log: ShardLog,
   id: string,
   find: (deadline: Deadline) => Promise<Run>,
+  phase: taskd.RunPhase.$Properties | null = null,
 ): Promise<Run> {
   const { shard, run } = parseRunId(id);
   const deadline = schedulers.changeDeadline();
@@ -23,7 +24,7 @@ export async function hurry(
     if (finalStates.has(before.state)) throw refusal(before, 'it has ended');
     const home = await schedulers.app(before.app, { deadline });
     const app = { ...home, shard };
-    const value = taskd.RunHurry.encode({ run, catchUp: how === 'catch-up' || null }).finish();
+    const value = taskd.RunHurry.encode({ run, catchUp: how === 'catch-up' || null, phase }).finish();
     return { app, stored: await log.append(app, taskd.RecordType.RUN_HURRY, value, deadline) };
   }, deadline);
   const { app, stored } = await schedulers.command(storing);

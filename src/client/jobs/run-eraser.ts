@@ -72,6 +72,7 @@ function namedRuns(ids: readonly string[]): string {
 }
 
 type Read = () => Promise<readonly Target[]>;
+type Claim = (roots: readonly Target[]) => Promise<void>;
 
 /** One erasure, for the length of one call or one step of a bulk action. @internal */
 export class RunEraser {
@@ -119,9 +120,16 @@ export class RunEraser {
 
   /**
    * `read` returns the runs to erase, in their current state. It is called again while they compensate. Resolves with the
-   * number of those that are spared.
+   * number of those that are spared. `claim` gets the runs that are about to be stopped, before anything has changed.
+   * It may cancel them, and `read` may then leave some out.
    */
-  async erase(read: Read): Promise<number> {
+  async erase(read: Read, claim?: Claim): Promise<number> {
+    if (claim !== undefined) {
+      const tree = await this.#look(read);
+      const serving = await this.#servingUndoings(tree);
+      await claim(tree.roots.filter(({ id }) => !serving.has(id)));
+      this.deadline.renew();
+    }
     try {
       return await this.#erase(read, ({ hasBegun }) => hasBegun);
     } catch (error) {

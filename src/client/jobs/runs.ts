@@ -48,6 +48,7 @@ import { KeyTurns } from './key-turns.js';
 import { formatOfRun } from './known-classes.js';
 import { otherAppsWith } from './other-apps.js';
 import { OwnRuns } from './own-runs.js';
+import { changeInPhase, type PhasedAction, type PhasedRun } from './phased-change.js';
 import { type Chart, type ChartOptions, runChart } from './run-chart.js';
 import type { RunConditions } from './run-conditions.js';
 import { type CountOptions, notedPages, type RunCount, runCount } from './run-count.js';
@@ -472,11 +473,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async *matching(
     filter: taskd.RunFilter.$Properties,
     unprepared?: Set<string>,
-  ): AsyncGenerator<readonly Run[], void, undefined> {
+  ): AsyncGenerator<readonly PhasedRun[], void, undefined> {
     const pages = unprepared === undefined ? searchPages : notedPages;
     for await (const { runs, unpreparedTasks } of pages(this.#sources, { filter })) {
       for (const name of unpreparedTasks) unprepared?.add(name);
-      yield runs.map(foundRunOf);
+      yield runs.map((found) => Object.assign(foundRunOf(found), found.phase && { phase: found.phase }));
     }
   }
 
@@ -579,6 +580,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     checkOptions(options, 'runs.erase', eraseNames);
     checkBoolean(options.force, 'force');
     return completed(await this.erasing((eraser) => eraser.erase(() => eraser.findWithFirst(id)), options));
+  }
+
+  /** See phased-change.ts. @internal */
+  changeInPhase(action: PhasedAction, run: PhasedRun): Promise<unknown> {
+    return changeInPhase(this.#sources, this.#log, action, run, (deadline) => this.find(run.id, deadline));
   }
 
   /** Drops the arguments that this client keeps of its submissions. @internal */

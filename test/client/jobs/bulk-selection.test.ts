@@ -53,6 +53,7 @@ function rig(items: object[], errors: Record<string, Error> = {}): Rig {
     matching: (search: object) => [find(search)],
     otherAppsWith: async () => [],
     cancelIn: change('cancel'),
+    changeInPhase: (action: string, { id }: Run) => change(action)(id),
     erasing: async (use: (eraser: object) => unknown) => {
       await use(eraser);
       return { undoIncomplete: [] };
@@ -158,34 +159,42 @@ t.test('a selector that could match everything by accident is refused', async (t
   await t.rejects(bulk.jobs('shop', 'remove', { processor: '' }), { code: ErrorCode.INVALID });
 });
 
-t.test(
-  'apply cancels runs that have become due, traces replays, and erases removed jobs by name or labels',
-  async (t) => {
-    const erased = ['0 DEAD'];
-    const rows: [RunAction, RunSelector, ...unknown[][]][] = [
-      ['cancel', { states: ['SCHEDULED'] }, ['cancel', '0', ['SCHEDULED', 'READY']]],
-      ['cancel', { states: ['RUNNING', 'RETRY_WAIT'] }, ['cancel', '0', ['RUNNING', 'RETRY_WAIT', 'READY']]],
-      ['cancel', { states: ['RUNNING'] }, ['cancel', '0', ['RUNNING']]],
-      ['replay', {}, ['replay', '0', { traceparent: 'trace' }]],
-      ['erase', { job: 'j', untilMs: 5 }, erased, ['eraseRemovedJobs', 'shop', { name: 'j', labels: [] }]],
-      [
-        'erase',
-        { labels: { a: 'b' } },
-        erased,
-        ['eraseRemovedJobs', 'shop', { name: '', labels: [{ name: 'a', value: 'b' }] }],
-      ],
-      ['erase', { job: 'j', states: ['DEAD'] }, erased],
-      ['erase', { untilMs: 5 }, erased],
-    ];
-    for (const [action, selector, ...expected] of rows) {
-      const { bulk, changes } = rig([{}]);
-      const selection = await bulk.runs('shop', action, selector);
-      await selection.apply({ signal: { aborted: true } });
-      await selection.apply({ traceparent: 'trace' });
-      t.same(changes, expected, JSON.stringify([action, selector]));
-    }
-  },
-);
+t.test('apply traces replays, and erases removed jobs by name or labels', async (t) => {
+  const erased = ['0 DEAD'];
+  const rows: [RunAction, RunSelector, ...unknown[][]][] = [
+    ['replay', {}, ['replay', '0', { traceparent: 'trace' }]],
+    ['erase', { job: 'j', untilMs: 5 }, erased, ['eraseRemovedJobs', 'shop', { name: 'j', labels: [] }]],
+    [
+      'erase',
+      { labels: { a: 'b' } },
+      erased,
+      ['eraseRemovedJobs', 'shop', { name: '', labels: [{ name: 'a', value: 'b' }] }],
+    ],
+    ['erase', { job: 'j', states: ['DEAD'] }, erased],
+    ['erase', { untilMs: 5 }, erased],
+  ];
+  for (const [action, selector, ...expected] of rows) {
+    const { bulk, changes } = rig([{}]);
+    const selection = await bulk.runs('shop', action, selector);
+    await selection.apply({ signal: { aborted: true } });
+    await selection.apply({ traceparent: 'trace' });
+    t.same(changes, expected, JSON.stringify([action, selector]));
+  }
+});
+
+t.test('apply looks for the runs again, also for those that have become due', async (t) => {
+  const rows: [selected: RunState[], qualifying: RunState[], change: string][] = [
+    [['SCHEDULED'], ['SCHEDULED', 'READY'], 'cancel unstarted'],
+    [['RUNNING', 'RETRY_WAIT'], ['RUNNING', 'RETRY_WAIT', 'READY'], 'cancel'],
+    [['RUNNING'], ['RUNNING'], 'cancel'],
+  ];
+  for (const [states, qualifying, change] of rows) {
+    const { bulk, changes, queries } = rig([{ state: states[0] }]);
+    await (await bulk.runs('shop', 'cancel', { states })).apply();
+    t.match(queries[1], { states: qualifying.map((name) => taskd.RunState[name]), sinceMs: 0, untilMs: 1 });
+    t.same(changes, [[change, '0']]);
+  }
+});
 
 t.test('an erasure looks up the current state of the runs that were unfinished', async (t) => {
   const runs = [{}, { state: 'READY' }, { state: 'READY' }];

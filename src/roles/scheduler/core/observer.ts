@@ -18,6 +18,8 @@ export interface Observer {
     detached(row: number): void;
     /** The run's attempt must be stopped. `isAgain`: it is being stopped already, and its cancel has become final. */
     cancelling(row: number, how?: { isAgain: boolean }): void;
+    /** The run's worker must return its lease, unless the attempt has started. */
+    withdrawn(row: number): void;
     /** The run's LeaseBegun is on disk, so its worker may call the processor. */
     begun(row: number): void;
   };

@@ -87,6 +87,7 @@ import { hurry } from './runs/hurry.js';
 import { firstOverlapIn } from './runs/rivals.js';
 import { RunCreator } from './runs/run-creator.js';
 import { RunMachine } from './runs/run-machine.js';
+import { hasLeftPhase, phaseChanged } from './runs/run-phase.js';
 import type { ShardState } from './shard-state.js';
 import { CallMachine } from './steps/call-machine.js';
 import { catchUp } from './steps/left-off.js';
@@ -390,6 +391,8 @@ export class Replayer {
       // Runs.
       case RecordType.RUN_CANCEL: {
         const message = tryDecode(taskd.RunCancel, value);
+        if (message !== undefined && hasLeftPhase(state, message))
+          return state.refuse(offset, ErrorCode.CONFLICT, phaseChanged);
         return message !== undefined && this.runs.stops.cancelledByClient(message, offset, appendMs);
       }
       case RecordType.RUN_OVERDUE: {
@@ -408,6 +411,7 @@ export class Replayer {
       case RecordType.RUN_HURRY: {
         const message = this.#command(taskd.RunHurry, value, offset);
         if (message === undefined) return false;
+        if (hasLeftPhase(state, message)) return state.refuse(offset, ErrorCode.CONFLICT, phaseChanged);
         const problem =
           message.catchUp && state.rules >= replayRulesDeploys
             ? catchUp(state, this.runs.steps, message.run, offset, appendMs)

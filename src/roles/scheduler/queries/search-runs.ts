@@ -144,13 +144,14 @@ async function pageOf(
     const step = driver.core.search.step(query, before, wanted);
     hasHidden ||= step.hasHidden;
     read += step.runs.length;
-    for (const view of await viewsOf(driver, apps, step.runs, request.withPayloads || text !== undefined)) {
+    const views = await viewsOf(driver, apps, step.runs, request.withPayloads || text !== undefined);
+    for (const [i, view] of views.entries()) {
       const isMatch = text === undefined || (!view.isErased && text.isInRun(view, textBytesMax));
       if (isMatch || (filter.withCandidates && !view.isErased && payloadArtifacts(view).length > 0)) {
         if (!request.withPayloads) view.arguments = view.result = null;
         bytes += taskd.RunView.encode(view).len;
         if (runs.length === countMax || (bytes > historyPageBytes && runs.length > 0)) return pageUntil(before);
-        runs.push({ run: detachOfRun(view), isCandidate: !isMatch || null });
+        runs.push({ run: detachOfRun(view), isCandidate: !isMatch || null, phase: step.runs[i]!.phase ?? null });
       }
       before = { createdMs: view.createdMs!, run: view.run! };
     }

@@ -109,6 +109,11 @@ export class Leases {
     this.#cancel(session, row);
   }
 
+  withdrawn(row: number): void {
+    const sessionId = this.#sessions.holderOf(row)?.info.sessionId;
+    if (sessionId !== undefined) this.#effects.add({ kind: 'hold', sessionId, token: this.#state.runs.lease.get(row) });
+  }
+
   begun(row: number): void {
     if (this.#sessions.holderOf(row)?.stall !== undefined) this.#ends.handBack(row);
     else if (!this.#owner.lateStarts.withholds(row)) this.#owner.starts.begun(row);

@@ -7,10 +7,11 @@
  */
 
 import type { Sliced } from '../../../../base/sliced.js';
-import { endsInPeriod, labelChoicesOf } from '../../../../model/run-filter.js';
+import { endsInPeriod, labelChoicesOf, selectsByWait } from '../../../../model/run-filter.js';
 import { type Grouping, RunTally, type TalliedGroup } from '../../../../model/run-tally.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { comparePositions, mergedRows, type Position, positionOf } from '../runs/run-order.js';
+import { phaseOf } from '../runs/run-phase.js';
 import type { Tables } from '../shard-state.js';
 import { WantedSignal } from '../steps/wanted-signal.js';
 import { errorOffsetOf } from './failure-groups.js';
@@ -50,7 +51,7 @@ export interface CountQuery extends SearchQuery {
   readonly endedSinceMs: number;
 }
 
-type State = Tables<'runs' | 'queues' | 'jobs' | 'workers' | 'journals' | 'nextOffset' | 'uncommittedFrom'>;
+type State = Tables<'runs' | 'queues' | 'jobs' | 'workers' | 'journals' | 'nextOffset' | 'uncommittedFrom' | 'rules'>;
 
 export class RunSearch {
   readonly #state: State;
@@ -85,6 +86,7 @@ export class RunSearch {
       const run = isShown || !hasHidden ? this.#views.run(runs.id.get(row)) : undefined;
       if (run === undefined) continue;
       if (!isShown) hasHidden = true;
+      else if (filter.withPhases) found.push({ ...run, phase: phaseOf(this.#state, row, selectsByWait(filter)) });
       else found.push(wanted ? { ...run, awaitedSignals: wanted.awaitedIn(journals.of(row)!) } : run);
     }
     return { runs: found, next: undefined, hasHidden };

@@ -70,6 +70,8 @@ export interface RunSnapshot {
   /** The next two fields are as in `RunView`. */
   readonly unreadSignals?: number | undefined;
   readonly refusedSignals?: number | undefined;
+  /** Only in a search with `RunFilter.with_phases`. */
+  readonly phase?: taskd.RunPhase.$Properties | undefined;
   /** Only in a search for them. */
   readonly awaitedSignals?: taskd.AwaitedSignal.$Properties[];
   readonly restarts?: number | undefined;

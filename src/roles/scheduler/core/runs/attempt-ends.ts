@@ -30,7 +30,7 @@ import { lostDelayMs, lostMax, retryDelayMs, stopsMax } from './retry-policy.js'
 import type { RunEnds } from './run-ends.js';
 import type { RunEviction } from './run-eviction.js';
 import type { RunLeases } from './run-leases.js';
-import { Flag } from './run-table.js';
+import { Flag, Trait } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 
 const { RunState, Outcome } = taskd;
@@ -99,6 +99,7 @@ export class AttemptEnds {
     if (runs.job.get(row) !== 0) this.#waiting.turns.returned(row);
     if (isCancelled) this.#stops.attemptStopped(row, offset, appendMs, {});
     else this.#leases.requeue(row);
+    if (!isCancelled && runs.hasTrait(row, Trait.WITHDRAWN)) this.#stops.withdrawn(row, offset, appendMs);
   }
 
   lost(run: number, token: number, offset: number, appendMs: number): boolean {

@@ -63,6 +63,7 @@ export class RunLeases {
     runs.worker.set(row, worker);
     runs.lease.set(row, offset);
     runs.failure.set(row, 0);
+    runs.clearTrait(row, Trait.WITHDRAWN);
     this.#state.outputs.leased(row);
     runs.started.set(row, appendMs);
     if (fields.guarded) runs.setFlag(row, Flag.UNBEGUN);

@@ -60,6 +60,8 @@ export const Trait = {
   REPLACED: 512,
   /** See `RunSubmit.follows_task`. */
   FOLLOWS_TASK: 1_024,
+  /** The run is cancelled if its lease comes back unstarted. See `RunCancel.only_unstarted`. */
+  WITHDRAWN: 2_048,
 } as const;
 
 /** Where a run waits. This isn't recorded in the log, so it may differ between processes. */

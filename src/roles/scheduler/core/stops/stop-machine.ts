@@ -1,4 +1,4 @@
-import { replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesOutcomes, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { cancelledError, overdueError } from '../runs/end-texts.js';
 import type { RunEnds } from '../runs/run-ends.js';
@@ -53,6 +53,12 @@ export class StopMachine {
     const { run } = message;
     const row = this.#state.runs.find(run);
     if (row === 0 || !this.#state.runs.isLive(row)) return false;
+    if (message.onlyUnstarted && message.phase?.mayExecute && this.#state.rules >= replayRulesOutcomes) {
+      // Only the worker knows whether a prefetched run has started.
+      this.#state.runs.setTrait(row, Trait.WITHDRAWN, true);
+      this.#state.observer?.leases.withdrawn(row);
+      return true;
+    }
     if (!isForcedCancel(this.#state, row, message)) {
       const { isByOthers } = stopOf(this.#state, row);
       return this.#apply(row, "a client's cancel", offset, appendMs) || isByOthers;
@@ -61,6 +67,11 @@ export class StopMachine {
     this.forced(run, offset, appendMs);
     this.#windDowns.giveUp(run);
     return true;
+  }
+
+  /** Call this when the lease of a run with `Trait.WITHDRAWN` has come back. */
+  withdrawn(row: number, offset: number, appendMs: number): void {
+    this.#apply(row, "a client's cancel", offset, appendMs);
   }
 
   /** A cancel by the run's caller, its parent or a newer run. Returns false if it changes nothing. */
