@@ -144,6 +144,7 @@ export function runOf(view: taskd.RunView): Run {
   if (view.restarts) run.restarts = view.restarts;
   if (view.hasMarks) run.hasUndo = true;
   if (view.mayUndo) run.mayUndo = true;
+  if (view.servesUndoing) run.servesUndoing = true;
   if (view.isUndoIncomplete) run.isUndoIncomplete = true;
   if (view.replayUndoes) run.replayUndoes = true;
   if (view.outputCount) run.outputCount = view.outputCount;

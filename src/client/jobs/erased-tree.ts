@@ -14,6 +14,7 @@ export interface Target {
   readonly hasBegun: boolean;
   readonly isErased: boolean;
   readonly mayUndo?: true;
+  readonly servesUndoing?: true;
   readonly isUndoIncomplete?: true;
 }
 
@@ -31,12 +32,24 @@ export function targetOf({
   startedMs,
   isErased,
   mayUndo,
+  servesUndoing,
   isUndoIncomplete,
 }: Run): Target {
   const isWaiting = state === 'SCHEDULED' || state === 'READY';
   const hasBegun = !isWaiting || startedMs > 0 || parts !== undefined || replayOf !== undefined;
   const parent = part?.parent ?? caller;
-  const target = { id, app, state, parent, replayOf, duplicateOf, originals, hasBegun, isErased: isErased === true };
+  const target = {
+    id,
+    app,
+    state,
+    parent,
+    replayOf,
+    duplicateOf,
+    originals,
+    hasBegun,
+    isErased: isErased === true,
+    ...(servesUndoing && { servesUndoing }),
+  };
   if (mayUndo) return { ...target, hasBegun: true, mayUndo };
   return isUndoIncomplete ? { ...target, isUndoIncomplete } : target;
 }

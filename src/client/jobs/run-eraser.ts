@@ -209,7 +209,7 @@ export class RunEraser {
 
   /**
    * Finds the roots below a run that undoes its steps, and that is not being erased. Such a child may be its refund. If it
-   * isn't, it has been cancelled already.
+   * isn't, it has been cancelled already. The child's own flag also covers callers that the token may not see.
    */
   async #servingUndoings({ roots }: ErasedTree): Promise<Set<string>> {
     const serving = new Set<string>();
@@ -232,7 +232,9 @@ export class RunEraser {
     for (let from = 0; from < children.length; from += size) {
       this.deadline.renew();
       const page = children.slice(from, from + size);
-      await Promise.all(page.map(async ({ id, parent }) => (await undoes(parent)) && serving.add(id)));
+      await Promise.all(
+        page.map(async ({ id, parent, servesUndoing }) => (servesUndoing || (await undoes(parent))) && serving.add(id)),
+      );
     }
     return serving;
   }

@@ -116,6 +116,8 @@ export const run: Answer = {
       help: 'Set while an unfinished run has begun a step or a call with an undo. Only a cancel with "force" skips its undoing' },
     mayUndo: { kind: 'flag', unset: 'absent', only: 'internal',
       help: 'Set while an unfinished run has stored steps, so that a cancel lets it undo them' },
+    servesUndoing: { kind: 'flag', unset: 'absent', only: 'internal',
+      help: 'Set for an unfinished child with which a run above it may undo its work' },
     isUndoIncomplete: { kind: 'flag', unset: 'absent',
       help: 'Set if the run has ended without success, and some of its work may not be undone. "error" says which',
       inLibrary: '`runs.get` drops the flag once a replay has finished the undoing. An erasure keeps the flag without the names, and sets it at once, even if the run is still CANCELLING.' },

@@ -350,6 +350,19 @@ t.test(
   },
 );
 
+t.test('a refund is spared even if the token may not see its caller', async (t) => {
+  const refund = view(1, 'READY', { servesUndoing: true, links: { caller: 2, callerShard: 3 } });
+  const { runs, network, finish } = scripted({
+    'scheduler.getRun': ({ run }: taskd.GetRunRequest) => inTurn(run === 1 ? { run: refund } : failure('FORBIDDEN'))(),
+    'scheduler.listApps': () => ({ usedShards: [3] }),
+    'scheduler.searchRuns': () => ({}),
+    'history.searchRuns': () => ({}),
+    'scheduler.awaitErasure': () => ({}),
+  });
+  await t.rejects(finish(runs.erase('3:1')), { code: ErrorCode.CONFLICT });
+  t.same(network.sent, []);
+});
+
 t.test('a child is erased in its own app and shard, and one that a shard hides stops the erasure', async (t) => {
   const { runs, records } = scripted({
     'scheduler.resolveApp': ({ app, shard }: taskd.ResolveAppRequest) => ({

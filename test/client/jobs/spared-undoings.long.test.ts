@@ -154,6 +154,7 @@ for (const processor of ['across', 'acrossByFlow']) {
       await client.runs.cancel(id);
       await elapse(3_000);
       const [child] = (await client.runs.searchPage({ app: 'b' })).runs;
+      t.equal(child!.servesUndoing, true);
       await t.rejects(client.apps.remove('b'), naming(child!.id));
       await worker(processors, { app: 'b' });
       t.match([await client.runs.result(id), bank.tries], [{ state: 'CANCELLED', isUndoIncomplete: undefined }, 2]);

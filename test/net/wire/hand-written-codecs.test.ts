@@ -188,6 +188,7 @@ t.test('history-entry.ts writes EndedRun and RunView', async (t) => {
       'hasMarks',
       'errorCopy',
       'mayUndo',
+      'servesUndoing',
       'awaitedSignals',
     ],
     'a run in the history has none of these',
@@ -224,7 +225,8 @@ t.test('entry.ts reads the fields of EndedRun and RunView that the index needs',
     'delaysMs', 'argumentsArtifact', 'resultArtifact', 'itemsDigest', 'stops', 'waitReason',
     'hasSupersededCaller', 'hasUndoneCaller', 'outputCount', 'outputLeases', 'outputOutline', 'policy', 'idempotencyKey',
     'idempotencyMs', 'progress', 'status', 'unreadSignals', 'restarts', 'isUndoIncomplete', 'hasMarks', 'trailers',
-    'errorCopy', 'mayUndo', 'refusedSignals', 'awaitedSignals', 'duplicateOf', 'replayUndoes', 'origins',
+    'errorCopy', 'mayUndo', 'servesUndoing', 'refusedSignals', 'awaitedSignals', 'duplicateOf', 'replayUndoes',
+    'origins',
   ]);
 });
 

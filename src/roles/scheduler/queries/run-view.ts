@@ -53,6 +53,7 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     isUndoIncomplete: run.undoLeft !== undefined || null,
     hasMarks: run.hasMarks || null,
     mayUndo: run.mayUndo || null,
+    servesUndoing: run.servesUndoing || null,
     isErased: run.isErased || null,
     outputCount: outputCount(run.outputLeases) || null,
   };

@@ -13,7 +13,7 @@ export function mayUndo(state: Tables<'runs' | 'journals' | 'stopFacts'>, row: n
 }
 
 /** True for a child with which a run above it may undo its work. */
-function servesUndoing({ runs, relations }: Tables<'runs' | 'relations'>, row: number): boolean {
+export function servesUndoing({ runs, relations }: Tables<'runs' | 'relations'>, row: number): boolean {
   if (relations.callers.size === 0 || !runs.isLive(row) || runs.isCancelled(row)) return false;
   return relations.callers.get(row)?.isUndoing === true;
 }

@@ -49,6 +49,7 @@ export interface RunSnapshot {
   readonly origins?: taskd.TaskOrigins.$Properties | undefined;
   readonly hasMarks?: boolean;
   readonly mayUndo?: boolean;
+  readonly servesUndoing?: boolean;
   /** The run shows no values, and the log may no longer have the record at `causeAt`. */
   readonly isErased: boolean;
   /** Offset of the record that contains the arguments, or -1 if the run is erased. `argumentsOf` extracts them. */

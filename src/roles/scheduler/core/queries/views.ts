@@ -11,7 +11,7 @@ import type { App } from '../dispatch/ready-queue.js';
 import type { Unconfirmed } from '../dispatch/recalls.js';
 import type { ThrottleScope } from '../dispatch/throttle.js';
 import { heldBack } from '../dispatch/worker-health.js';
-import { mayUndo } from '../erasure/cut-offs.js';
+import { mayUndo, servesUndoing } from '../erasure/cut-offs.js';
 import { erasedSnapshot } from '../erasure/erased-snapshot.js';
 import { auditedRuns, type ExpiryQuery, expiredRuns } from '../erasure/expiry.js';
 import { eachDue, waitReason } from '../holds/holds.js';
@@ -749,6 +749,7 @@ export class Views {
       origins: taskOrigins(this.#state, row, policy),
       hasMarks: isLive && this.#state.journals.hasMarks(row),
       mayUndo: mayUndo(this.#state, row),
+      servesUndoing: servesUndoing(this.#state, row),
       isErased,
       argumentsAt: runs.argumentsAt(row),
       causeAt: (isLive ? this.#state.journals.of(row)?.late?.errorAt : undefined) ?? runs.cause.get(row),
