@@ -2,5 +2,5 @@ apiVersion: v2
 name: taskd
 description: A distributed task scheduler, as one server, as three or five replicas, or on Kafka
 type: application
-version: 0.6.0-dev
-appVersion: 0.6.0-dev
+version: 0.6.0
+appVersion: 0.6.0

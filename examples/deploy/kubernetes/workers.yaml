@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set workers.replicas=2 --show-only templates/workers.yaml
-# Checksum: e8d5059e2d24a569
+# Checksum: 4cb03bf4b9e4aad7
 ---
 # Source: taskd/templates/workers.yaml
 apiVersion: apps/v1
@@ -10,9 +10,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0-dev"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0-dev
+    helm.sh/chart: taskd-0.6.0
 spec:
   replicas: 2
   selector:
