@@ -1,8 +1,9 @@
 /**
  * `npm run e2e -- upgrade BUILT_CLONE_OF_THE_LAST_RELEASE`: a rolling upgrade of three servers with TLS and tokens, from that
  * release to this tree. The servers first get `--compatible-with`, are rolled back, and are then upgraded for good. The
- * release's clients and workers execute flows and use a topic throughout. No run may be lost or doubled, and no step may
- * execute twice. A worker of this tree must wait until the upgrade is complete.
+ * release's clients and workers execute flows in Node.js and Python, and use a topic, throughout. No run may be lost or
+ * doubled, and no step may execute twice. The workers of this tree must wait until the upgrade is complete. They then
+ * finish flows that the release's workers have left halfway before each restart.
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,10 +12,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import { floorRelease } from '../../../src/model/releases.js';
-import { type TaskContext, Worker } from '../../../src/worker/worker.js';
+import { Worker } from '../../../src/worker/worker.js';
 import { libraryOf } from '../../support/library.js';
 import { root } from '../../support/programs.js';
 import { until } from '../../support/until.js';
+import { finishFlow, nodeFlows, startPythonFlows, submitFlow, untilHalfway } from './flows.js';
 import { checkHistory } from './history.js';
 import { Load, partitions } from './load.js';
 import { ids, ThreeServers } from './three-servers.js';
@@ -32,47 +34,46 @@ const stages = [
 ];
 
 /** Several apps, so that each server owns some of their shards. */
-const apps = ['flows-a', 'flows-b', 'flows-c', 'flows-d'];
+const nodeApps = ['node-a', 'node-b', 'node-c', 'node-d'];
+const pythonApps = ['python-a', 'python-b'];
+const apps = [...nodeApps, ...pythonApps];
 const flowsPerApp = 4;
 /** How long the load runs in each mix of releases. */
 const mixMs = 3_000;
-const resultMs = 60_000;
 
 /** How often each step of each flow has executed. */
 const executions = new Map<string, number>();
 const problems: string[] = [];
 let flowsBegun = 0;
-let flowsEnded = 0;
+const flowsEnded = { 'Node.js': 0, Python: 0 };
 let isRunning = true;
 
-function execute(flow: number, step: string): string {
-  const name = `${flow} ${step}`;
-  executions.set(name, (executions.get(name) ?? 0) + 1);
-  return name;
+function note(execution: string): void {
+  executions.set(execution, (executions.get(execution) ?? 0) + 1);
 }
 
-const processors = {
-  async flow(flow: number, { step, sleep, call, waitFor }: TaskContext): Promise<string> {
-    const first = await step('first', () => execute(flow, 'first'));
-    await sleep('nap', 300);
-    const child = await call('child', { processor: 'child', arguments: flow });
-    const signal = await waitFor('go');
-    return [first, child, signal?.value, await step('last', () => execute(flow, 'last'))].join();
-  },
-  child: (flow: number): string => execute(flow, 'child'),
-};
+interface Flow {
+  readonly app: string;
+  readonly name: string;
+  readonly id: string;
+}
 
-async function runFlows({ runs }: TaskdClient, app: string): Promise<void> {
+async function begin(client: TaskdClient, app: string): Promise<Flow> {
+  const name = `${app}-${flowsBegun++}`;
+  return { app, name, id: await submitFlow(client, app, name) };
+}
+
+async function finish(client: TaskdClient, { app, name, id }: Flow): Promise<void> {
+  await finishFlow(client, id, name);
+  flowsEnded[pythonApps.includes(app) ? 'Python' : 'Node.js']++;
+}
+
+async function runFlows(client: TaskdClient, app: string): Promise<void> {
   while (isRunning) {
-    const flow = flowsBegun++;
     try {
-      const { id } = await runs.submit(app, { processor: 'flow', arguments: flow, idempotencyKey: `flow-${flow}` });
-      await runs.signal(id, 'go', flow, { idempotencyKey: 'go' });
-      const { state, value } = await runs.result(id, resultMs);
-      if (value === `${flow} first,${flow} child,${flow},${flow} last`) flowsEnded++;
-      else problems.push(`flow ${flow} is ${state}, with the value ${value}`);
+      await finish(client, await begin(client, app));
     } catch (error) {
-      problems.push(`flow ${flow}: ${error}`);
+      problems.push(`a flow of ${app}: ${error}`);
     }
   }
 }
@@ -88,37 +89,54 @@ async function upgradeUnderLoad(): Promise<void> {
   await load.start();
   const common = { servers: address, logger: silentLogger };
   const client = new released.TaskdClient(common);
-  const workers = [...apps, ...apps].map((app) => new released.Worker({ ...common, app, processors }));
+  const processors = nodeFlows(note);
+  const workers = [...nodeApps, ...nodeApps].map((app) => new released.Worker({ ...common, app, processors }));
   await Promise.all(workers.map((worker) => worker.start()));
-  let newWorkers = 0;
-  for (const app of apps) void new Worker({ ...common, app, processors }).start().then(() => newWorkers++);
+  const url = await servers.httpToken('python', ...rights);
+  const pythonWorkers = pythonApps.map((app) => startPythonFlows(release, url, app, note));
+  /** The apps in which a worker of this tree has begun to work. */
+  const renewed = new Set<string>();
+  for (const app of nodeApps) void new Worker({ ...common, app, processors }).start().then(() => renewed.add(app));
+  for (const app of pythonApps) {
+    startPythonFlows(root, url, app, (execution) => {
+      renewed.add(app);
+      note(execution);
+    });
+  }
+  const halfway: Flow[] = [];
   const loops = apps.flatMap((app) => Array.from({ length: flowsPerApp }, () => runFlows(client, app)));
 
   for (const { state, tree, flags } of stages) {
     servers.tree = tree;
     for (const id of ids) {
       await sleep(mixMs);
+      halfway.push(...(await Promise.all(apps.map((app) => begin(client, app)))));
+      await Promise.all(halfway.slice(-apps.length).map((flow) => untilHalfway(client, flow.id)));
       // Each server leads when it is stopped, which is the worst case.
       if ((await servers.healthy()) !== id) await servers.taskctl('cluster', 'move-leader', String(id));
       await sleep(mixMs);
-      if (newWorkers > 0) problems.push(`a new worker has started before server ${id} was ${state}`);
+      if (renewed.size > 0) problems.push(`a new worker has started before server ${id} was ${state}`);
       await servers.program(id).stop('SIGTERM');
       servers.start(id, flags);
       await servers.healthy();
       const gaps = JSON.stringify(await load.gaps());
-      process.stdout.write(`server ${id} is ${state} after ${flowsEnded} flows; longest gaps in ms: ${gaps}\n`);
+      const flows = JSON.stringify(flowsEnded);
+      process.stdout.write(`server ${id} is ${state}; ended flows: ${flows}; longest gaps in ms: ${gaps}\n`);
     }
   }
-  await until('the new workers have started', () => newWorkers === apps.length);
+  await until('the new workers have started', () => renewed.size === apps.length);
   await sleep(mixMs);
+  await Promise.all([...workers.map((worker) => worker.drain()), ...pythonWorkers.map((worker) => worker.stop())]);
+  await Promise.all(halfway.map((flow) => finish(client, flow)));
   isRunning = false;
   await Promise.all(loops);
 
   const history = await load.finish();
   problems.push(...load.failures, ...checkHistory(history).map(({ kind, text }) => `${kind}: ${text}`));
   for (const [step, count] of executions) if (count > 1) problems.push(`the step "${step}" executed ${count} times`);
-  const totals = `${flowsEnded} of ${flowsBegun} flows ended rightly, with ${executions.size} steps and children`;
-  process.stdout.write(`${totals}; ${load.runs} plain runs, ${history.appends.length} records\n`);
+  const flows = `of ${flowsBegun} flows, these ended rightly: ${JSON.stringify(flowsEnded)}`;
+  const others = `${executions.size} steps and children, ${load.runs} plain runs, ${history.appends.length} records`;
+  process.stdout.write(`${flows}; the new workers finished ${halfway.length} that were halfway; ${others}\n`);
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'taskd-upgrade-'));

@@ -59,6 +59,12 @@ export class ThreeServers {
     return this.taskctl('tokens', 'add', name, ...rights);
   }
 
+  /** Issues a token, and returns an HTTP string that names all servers. */
+  async httpToken(name: string, ...rights: string[]): Promise<string> {
+    const hosts = this.#addresses.join().replaceAll(':7400', ':7401');
+    return (await this.token(name, ...rights, '--http')).replace(/@[^/#]*/, `@${hosts}`);
+  }
+
   /** Resolves with the output. Rejects unless the command succeeds. */
   async taskctl(...argv: string[]): Promise<string> {
     const { code, out, err } = await runProgram('taskctl', argv, { environment: { TASKD_SERVER: this.#admin } });
@@ -101,7 +107,7 @@ export class ThreeServers {
       '--role=nameserver,broker,scheduler',
       ...['--listen', '0.0.0.0:7400', '--advertise', this.#addresses[id - 1]!, '--data', this.dataOf(id)],
       // All hosts have the same host name.
-      ...['--node-id', `server${id}`, '--admin-port', '0', ...more],
+      ...['--node-id', `server${id}`, '--admin-listen', '0.0.0.0:7401', ...more],
     ];
     const environment = id === 1 ? { TASKD_PRINT_TOKENS: 'on' } : { TASKD_JOIN: this.printed['TASKD_JOIN']! };
     const program = this.#hosts.start(`host${id}`, join(this.tree, 'bin', 'taskd.cjs'), argv, environment);
