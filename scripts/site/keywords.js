@@ -54,7 +54,7 @@ export const keywords = {
   'reference/procedures/proxies': 'reverse proxy nginx corporate egress',
   'reference/procedures/repair': 'corrupt corruption bit rot',
   'reference/rules/clocks': 'ntp skew drift sleep hibernate',
-  'reference/rules/limits': 'maximum size',
+  'reference/rules/limits': 'maximum max size many largest',
   'reference/rules/memory': 'oom ram',
   'reference/rules/erasure': 'gdpr',
   'reference/rules/workers': 'stalled heartbeat',

@@ -49,7 +49,8 @@ export const miniSearch = {
     /** Prefers the pages that most users need, and the top of a page, which has its example. */
     boostDocument: (id, term, { titles }) => {
       const isTop = titles.length === 0;
-      for (const [page, words] of isTop ? globalThis.taskdSearch.stems : []) {
+      // Each section of the page of limits is a table, which lacks the words that ask for it.
+      for (const [page, words] of isTop || id.includes('/rules/limits.html') ? globalThis.taskdSearch.stems : []) {
         if (words.includes(term) && id.includes(`/${page}.html`)) return 4;
       }
       // A word or two ask for a subject, which a guide explains. More words may ask for the rule in one entry.
