@@ -4,8 +4,8 @@ import { readArguments } from './arguments.js';
 import type { RunOutput } from './generated/api.js';
 import { jsonText } from './json.js';
 
-const charactersMax = 200_000;
-const passagesMax = 500;
+export const charactersMax = 200_000;
+export const passagesMax = 500;
 
 /** Successive values of one passage. */
 export interface Passage {

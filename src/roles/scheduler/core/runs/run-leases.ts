@@ -33,6 +33,12 @@ export class RunLeases {
     this.#steps = parts.steps;
   }
 
+  /** Asks the worker to return the run's lease, unless it has started the run. */
+  withdraw(row: number): void {
+    this.#state.runs.setTrait(row, Trait.WITHDRAWN, true);
+    this.#state.observer?.leases.withdrawn(row);
+  }
+
   /** Reads a RunLeased. Returns undefined if it is malformed. The next call overwrites the result. */
   readLeased(value: Uint8Array): LeasedFields | undefined {
     return readLeased(value, this.#leased) ? this.#leased : undefined;

@@ -55,8 +55,7 @@ export class StopMachine {
     if (row === 0 || !this.#state.runs.isLive(row)) return false;
     if (message.onlyUnstarted && message.phase?.mayExecute && this.#state.rules >= replayRulesOutcomes) {
       // Only the worker knows whether a prefetched run has started.
-      this.#state.runs.setTrait(row, Trait.WITHDRAWN, true);
-      this.#state.observer?.leases.withdrawn(row);
+      this.#leases.withdraw(row);
       return true;
     }
     if (!isForcedCancel(this.#state, row, message)) {

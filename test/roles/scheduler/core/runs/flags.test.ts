@@ -17,7 +17,7 @@ const writers = {
   'rivals.ts': 'OVERLAPPED',
   'run-creator.ts': 'BACKFILL FOLLOWS_TASK INVALID IS_REPLAY PART',
   'run-ends.ts': 'DROPPED REPLAYED',
-  'run-leases.ts': 'TIMED_OUT UNBEGUN',
+  'run-leases.ts': 'TIMED_OUT UNBEGUN WITHDRAWN',
   'stored-stop.ts': 'FINAL_CANCEL',
   'run-waiting.ts': 'HELD',
 };
