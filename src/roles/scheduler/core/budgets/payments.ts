@@ -168,8 +168,9 @@ export class Payments implements Section<taskd.SavedPayment.$Properties> {
     for (const payment of payments) {
       if (--payment.leases > 0) continue;
       // The other runs of a batch may have started, which only the owner that has granted the payment would know.
-      this.#end(payment, isUnstarted && (payment.payers.length === 1 || payment.holding.phase === 'unstarted'));
-      if (!this.#isOwner && !payment.isWithdrawn && payment.used === undefined)
+      const isRefunded = isUnstarted && (payment.payers.length === 1 || payment.holding.phase === 'unstarted');
+      this.#end(payment, isRefunded);
+      if (!this.#isOwner && !isRefunded && !payment.isWithdrawn && payment.used === undefined)
         this.#justEnded.set(payment.key, payment.holding);
     }
   }

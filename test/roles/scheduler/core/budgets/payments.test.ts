@@ -115,6 +115,18 @@ t.test(
   },
 );
 
+t.test('a later owner gives back only once a payment whose lease has come back unstarted', async (t) => {
+  const shard = new Desk({ api: perMinute(5) });
+  const [run, other] = [shard.leased(), shard.leased()];
+  for (const each of [run, other]) shard.ask('PAY', each, { api: 1 });
+  shard.end(other);
+  shard.send('WITHDRAW', run);
+  shard.core.returned(shard.session, [run], [shard.leaseOf(run).token]);
+  shard.settle();
+  for (const core of [shard.core, shard.replica()])
+    t.equal(core.views.budgetsOf(appId, shard.nowMs, { budget: 'api' })[0]!.spent, 1);
+});
+
 t.test('a run that waits long for a step needs no slot and no attempt, and its next lease pays', async (t) => {
   for (const hasCheckpoint of [false, true]) {
     const shard = new Desk({ api: { per: 'tenant', ...perMinute(1) } });
