@@ -13,6 +13,7 @@
 import type { MetricSet } from '../../../base/counters.js';
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { headersMax } from '../../../base/limits.js';
+import { Mutex } from '../../../base/mutex.js';
 import { type DelayedId, delayPartition, delayTopicName, lastDelayLevel } from '../../../model/delay-level.js';
 import type { Principal } from '../../../net/rpc/access.js';
 import type { Timer } from '../../../runtime/clock.js';
@@ -27,11 +28,12 @@ import type { TopicService } from '../topics/topic-service.js';
 import { ClockError } from './clock-error.js';
 import { admitCancel, admitDelayed, cancelTarget } from './delayed-gate.js';
 import { type Backlog, type ForwardedRecord, originOf } from './delayed-record.js';
+import type { Cancel } from './fire-records.js';
 import type { Pending } from './fire-target.js';
 import { type Destination, LastLevel, type LastLevelHost } from './last-level.js';
 import { Lateness } from './lateness.js';
 import { LevelMover, type MoverHost } from './level-mover.js';
-import { parked } from './parked-record.js';
+import { parked, parkedUntilMs, parkingLevels } from './parked-record.js';
 import { StuckTargets } from './stuck-targets.js';
 
 /** Delayed records go to this topic if their target topic was deleted. */
@@ -74,6 +76,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   readonly #lastLevels: (LastLevel | undefined)[] = [];
   /** Names of topics that are being created, or whose creation failed a moment ago. */
   readonly #making = new Set<string>();
+  /** One search for a parked record at a time, which bounds their memory. */
+  readonly #searching = new Mutex();
   #isStopped = false;
   /** Number of records that were sent to `dlq.delay`, for metrics. */
   deadLetters = 0;
@@ -179,9 +183,39 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     if (last === undefined) refuseUnloaded(ofLast);
     const topicId = await cancelTarget(stored, id, principal, nowMs, (target) => this.topic(target)?.name);
     if (topicId === undefined) return false;
-    if (await last.cancel({ origin: originOf(level, offset), dueMs, topicId })) return true;
-    if (dueMs <= this.runtime.clock.wallMs()) this.#refuseStuck(topicId, partition);
+    const cancel = { origin: originOf(level, offset), dueMs, topicId };
+    // What has left a level by now precedes the Cancel in the last level's log.
+    const unmoved = parkingLevels.map((each) => this.#movers[each]?.[partition]?.firstUnmoved ?? 0);
+    if (await last.cancel(cancel)) return true;
+    if (dueMs > this.runtime.clock.wallMs() || last.core.isCancelled(cancel.origin, topicId)) return false;
+    if (await this.#cancelParked(last, partition, cancel, unmoved)) return true;
+    this.#refuseStuck(topicId, partition);
     return false;
+  }
+
+  /**
+   * Returns false if the record isn't parked. Like a record that is not due yet, a parked one can't reach the last level
+   * before a known time, so it gets a Cancel with that time. `unmoved` has the offset from which to search each level.
+   */
+  async #cancelParked(
+    last: LastLevel,
+    number: number,
+    cancel: Omit<Cancel, 'carried'>,
+    unmoved: readonly number[],
+  ): Promise<boolean> {
+    if (last.core.isFiredTo(cancel.origin, (topicId) => this.#byTopic.has(topicId))) throw moving();
+    const stretches = parkingLevels.flatMap((level, i) => {
+      const topic = this.#levels[level];
+      const partition = topic && this.#partitions.findExisting(topic.topicId, number);
+      const from = Math.max(unmoved[i]!, partition?.logStart ?? 0);
+      const to = partition?.moverEnd(last.producerId) ?? 0;
+      return partition !== undefined && from < to ? [{ level, partition, from, to }] : [];
+    });
+    if (stretches.length === 0) return false;
+    const dueMs = await this.#searching.run(() => parkedUntilMs(this.runtime.clock, stretches, cancel));
+    if (dueMs === undefined) return false;
+    if (dueMs > this.runtime.clock.wallMs() && (await last.cancel({ ...cancel, dueMs }))) return true;
+    throw moving();
   }
 
   /** Throws if a partition of the topic is read-only, and gets its delayed records through the partition `through`. */
@@ -250,9 +284,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
 
   hasPassed(partition: number, dueMs: number): boolean {
     // Check the fixed-wait levels from the longest wait to the shortest, the direction in which records move. Parked
-    // records (see parked-record.ts) move the other way, so this loop could miss them. That is harmless. The caller
-    // only uses the result to drop Cancel records that still wait for their delayed record to reach the last level. A
-    // parked record has already been in the last level, so no Cancel waits for its first arrival.
+    // records (see parked-record.ts) move the other way, so this loop could miss them. That is harmless, because
+    // the Cancel of a parked record has the time at which the record leaves its level.
     for (let level = lastDelayLevel - 1; level >= 0; level--) {
       if (this.#levels[level] !== undefined && !this.#movers[level]?.[partition]?.hasPassed(dueMs)) return false;
     }
@@ -395,6 +428,11 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     if (level === lastDelayLevel) return this.#lastLevels.reduce((sum, last) => sum + (last?.core.pending ?? 0), 0);
     return (this.#movers[level] ?? []).reduce((sum, mover) => sum + (mover?.waiting ?? 0), 0);
   }
+}
+
+function moving(): TaskdError {
+  const message = 'the delayed record is moving between two levels: try again in a moment';
+  return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 200 });
 }
 
 /** Throws the reason why the records of a level's partition are not loaded. */

@@ -71,6 +71,7 @@ export function readFireDone(value: Uint8Array): FireDone {
 export interface Cancel {
   /** Identifies the delayed record by the level and offset at which it was first stored. See `originOf`. */
   readonly origin: number;
+  /** When the record is due. For a parked record: when it leaves its level. */
   readonly dueMs: number;
   /**
    * True for a copy of an earlier Cancel. Cancels that are still needed are copied to the end of the log, so that the
@@ -79,6 +80,11 @@ export interface Cancel {
   readonly carried: boolean;
   /** If nonzero, the Cancel applies only if the delayed record is addressed to this topic. */
   readonly topicId?: number;
+}
+
+/** True if a Cancel with this `topicId` applies to a record for the topic `targetTopicId`. */
+export function isFor(topicId: number, targetTopicId: number): boolean {
+  return topicId === 0 || topicId === targetTopicId;
 }
 
 export function cancelRecord(cancel: Cancel): NewRecord {

@@ -15,7 +15,7 @@
  *
  * Only reading the log back (`arrived`, `fired`, `fireDone`, `cancelled`) changes the durable state. The states *ready*
  * and *named* (listed in a Fire) exist only in memory. A Fire takes effect when it is read back, because only then is
- * it known to be committed. Its records are then no longer pending, and can't be cancelled any more.
+ * it known to be committed. Its records are then no longer pending, and only parked ones can still be cancelled.
  *
  * A trim of the log must keep pending records, Fires that are not done, and Cancels whose record may still arrive. If a
  * Cancel precedes its record in the log, a trim must remove both or neither. If only the Cancel were removed, the
@@ -28,7 +28,7 @@ import { lastDelayLevel } from '../../../model/delay-level.js';
 import { setBackMsMax } from '../../../storage/batch/append-time.js';
 import { TimingWheel } from '../../../timer/timing-wheel.js';
 import { aheadMsMax, type Delayed, originOf } from './delayed-record.js';
-import type { Cancel, Fire, FireDone } from './fire-records.js';
+import { type Cancel, type Fire, type FireDone, isFor } from './fire-records.js';
 import { byDue, FireTarget, type OpenFire, type Pending } from './fire-target.js';
 
 /** A Fire to be appended, with its records. */
@@ -153,6 +153,13 @@ export class LastLevelCore {
   isCancelled(origin: number, targetTopicId: number): boolean {
     const cancel = this.#cancels.get(origin);
     return this.#early.has(origin) || (cancel !== undefined && isFor(cancel.topicId, targetTopicId));
+  }
+
+  /** True if a Fire to one of the chosen topics lists the record, and has not been produced yet. */
+  isFiredTo(origin: number, isChosen: (topicId: number) => boolean): boolean {
+    const lists = ({ target, records }: OpenFire): boolean =>
+      isChosen(target.topicId) && records.some((record) => record.origin === origin);
+    return this.#open.values().some(lists);
   }
 
   // Input: records read back from the log
@@ -505,11 +512,6 @@ export class LastLevelCore {
     this.#openRecords -= fire.records.length;
     fire.records.length = 0;
   }
-}
-
-/** True if a Cancel with this `topicId` applies to a record for the topic `targetTopicId`. */
-function isFor(topicId: number, targetTopicId: number): boolean {
-  return topicId === 0 || topicId === targetTopicId;
 }
 
 /**

@@ -119,10 +119,10 @@ const carriedMax = 10_000;
 
 export class LastLevel implements CommitListener {
   readonly core: LastLevelCore;
+  readonly producerId: number;
   readonly #host: LastLevelHost;
   readonly #partition: Partition;
   readonly #batches: BatchCursor;
-  readonly #producerId: number;
   readonly #trimmer: LogTrimmer;
   readonly #pump: Pump;
   /** Start of the log at startup. The first batch can also contain records below this offset, which are ignored. */
@@ -144,7 +144,7 @@ export class LastLevel implements CommitListener {
     this.core = new LastLevelCore(host.runtime.clock.wallMs(), heldMax === undefined ? {} : { heldMax }, host.runtime);
     this.#from = partition.logStart;
     this.#batches = new BatchCursor(host.runtime, partition, this.#from, () => this.wake());
-    this.#producerId = moverProducerId(fireCursor, partition.topicId, partition.partition);
+    this.producerId = moverProducerId(fireCursor, partition.topicId, partition.partition);
     this.#trimmer = new LogTrimmer(host.runtime.logger, partition, host.trimBytes);
     this.#startEnd = partition.highWatermark;
   }
@@ -357,7 +357,7 @@ export class LastLevel implements CommitListener {
       const { offset, timestampMs, bytes, record } = pending;
       return { offset, timestampMs, bytes, record: record!, pending };
     });
-    const fields = { producerId: this.#producerId, baseSequence: fire.offset, lastSequence: fire.offset };
+    const fields = { producerId: this.producerId, baseSequence: fire.offset, lastSequence: fire.offset };
     const batch = moverBatch(records, fields, ({ pending }, delta) => destination.rewrite(pending, delta));
     const dueMs = fire.records.map((record) => record.dueMs);
     fire.isBusy = true;

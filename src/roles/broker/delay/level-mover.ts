@@ -154,6 +154,11 @@ export class LevelMover implements CommitListener {
     return Math.max(0, this.#partition.highWatermark - low - unused);
   }
 
+  /** No record below this offset is left for the cursor `due` to move. Undefined until its position is read. */
+  get firstUnmoved(): number | undefined {
+    return this.#due?.queues.low;
+  }
+
   /** Number of records that the cursors have queued in memory for moving. */
   get held(): number {
     return (this.#express?.queues.records ?? 0) + (this.#due?.queues.records ?? 0);

@@ -6,7 +6,11 @@
  * wait, they return to the last level.
  */
 import { delaySpanMs } from '../../../model/delay-level.js';
-import type { ForwardedRecord } from './delayed-record.js';
+import type { Clock } from '../../../runtime/clock.js';
+import type { Partition } from '../partitions/partition.js';
+import { PeekReader } from '../peek/peek-reader.js';
+import { eachDelayed, type ForwardedRecord } from './delayed-record.js';
+import { type Cancel, isFor } from './fire-records.js';
 import type { Pending } from './fire-target.js';
 
 /**
@@ -22,6 +26,9 @@ const levelMin = 1;
  * target has recovered.
  */
 const levelMax = 5;
+export const parkingLevels: readonly number[] = Array.from({ length: levelMax - levelMin + 1 }, (_, i) => levelMin + i);
+
+const readBytes = 256 * 1024;
 
 /**
  * Returns the level in which to park records that are `lateMs` overdue. Among the levels from `levelMin` to `levelMax`,
@@ -50,4 +57,27 @@ export function parked({ record, origin, dueMs }: Pending, timestampDelta: numbe
     targetPartition,
     origin,
   };
+}
+
+/** Searches these offsets of the levels. Returns when the record's latest parking ends, or undefined if it isn't there. */
+export async function parkedUntilMs(
+  clock: Clock,
+  stretches: readonly { level: number; partition: Partition; from: number; to: number }[],
+  { origin, topicId = 0 }: Pick<Cancel, 'origin' | 'topicId'>,
+): Promise<number | undefined> {
+  const reader = new PeekReader(clock, Number.POSITIVE_INFINITY, () => false);
+  let untilMs: number | undefined;
+  for (const { level, partition, from, to } of stretches) {
+    for (let next = from; next < to;) {
+      const stretch = (await reader.read(partition, next, readBytes))!;
+      for (const batch of stretch.batches) {
+        eachDelayed(batch, from, ({ record }) => {
+          if (record.type === parkedType && record.origin === origin && isFor(topicId, record.targetTopicId))
+            untilMs = Math.max(untilMs ?? 0, batch.header.appendTimestamp + delaySpanMs(level));
+        });
+      }
+      next = stretch.to;
+    }
+  }
+  return untilMs;
 }

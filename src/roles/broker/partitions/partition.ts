@@ -214,6 +214,11 @@ export class Partition {
     return this.#state.producers.size;
   }
 
+  /** The offset after the latest committed batch of this mover, or 0. */
+  moverEnd(producerId: number): number {
+    return this.#state.producers.movers.committed().get(producerId)?.endOffset ?? 0;
+  }
+
   /**
    * Loads the state of the producers. An unreplicated broker then raises the term durably and commits a no-op. Resolves
    * when committed records can be read, or when the partition has failed (see `problem`).

@@ -174,3 +174,65 @@ t.test('a cancel for a read-only partition succeeds or fails, but never says tha
   await world.run({ untilMs: 60_000, until: () => outcomes.length === 2 });
   t.strictSame(outcomes, [ErrorCode.STORAGE_FAILED, true]);
 });
+
+t.test('a parked record can be cancelled, also after its target has recovered', async (t) => {
+  const world = new SimWorld(1);
+  const broker = world.process('broker');
+  const address = { host: '127.0.0.1', port: 7_402 };
+  const metrics = new MetricSet();
+  const serve = (): void =>
+    broker.start(async (runtime) => {
+      const node = await BrokerNode.start(runtime, '/data', { port: address.port, delay: { heldMax: 4 } });
+      if (broker.lives === 1) node.broker.registerMetrics(metrics);
+    });
+  serve();
+  const outcomes: unknown[] = [];
+  const delivered: string[] = [];
+  let isOver = false;
+  world.process('client').start(async (runtime) => {
+    const { clock } = runtime;
+    const kit = new ClientKit(runtime, address);
+    const sends = new DelayedSends({ runtime, callers: kit.connections, topics: kit.topics });
+    const producer = kit.producer();
+    const { topicId } = await kit.topics.create('target', 1, false);
+    const send = async (name: string, delayMs: number) =>
+      (await sends.send(producer, topicId, 0, { value: Buffer.from(name) }, clock.wallMs() + delayMs)).delayedId!;
+    const early = await send('early', 1_000);
+    await send('failing', 5_000);
+    const [during, after] = await Promise.all(['during', 'after', 'kept', 'kept'].map((name) => send(name, 8_000)));
+    await elapse(clock, 3_000);
+    broker.disk.failingUnder = `/data/data/${topicId}/0-`;
+    broker.disk.failingSyncs = 1;
+    await elapse(clock, 100_000);
+    const cancel = async (id: string) => outcomes.push(await sends.cancel(id).catch(({ code }) => code));
+    const restart = async (): Promise<void> => {
+      broker.kill();
+      serve();
+      await elapse(clock, 2_000);
+    };
+    await cancel(during!);
+    await restart();
+    for (const id of [after!, after!, during!, early]) await cancel(id);
+    await restart();
+    const place = { topicId, partition: 0, offset: 0 };
+    new Fetcher(runtime, kit.connections, kit.topics, place, {
+      batch: ({ baseOffset, recordCount }, bytes) =>
+        readRecords(bytes.subarray(headerBytes), baseOffset, recordCount, ({ value }) => {
+          if (value?.length) delivered.push(Buffer.from(value).toString());
+        }),
+      lost: (_start, error) => world.fail(error),
+    });
+    await elapse(clock, 300_000);
+    await cancel(after!);
+    isOver = true;
+  });
+  await world.run({ untilMs: 600_000, until: () => isOver });
+  t.ok(
+    metrics
+      .all()
+      .find(({ name }) => name === 'delay_parked_total')!
+      .read() >= 4,
+  );
+  t.strictSame(outcomes, [true, true, false, false, false, false]);
+  t.strictSame(delivered, ['early', 'failing', 'kept', 'kept']);
+});
