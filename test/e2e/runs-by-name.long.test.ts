@@ -140,7 +140,7 @@ t.test("refused arguments make a dead letter with the schema's error, and its re
   t.same((await runs.get(replay.id))!.labels, { by: 'ada', tenant: 'acme' });
 });
 
-t.test("a child by name gets its task's labels, and doesn't wait behind its ordered caller", async (t) => {
+t.test("a child by name gets its task's labels, and can go without its order", async (t) => {
   const app = 'calling';
   const tree = task({
     app,
@@ -148,12 +148,46 @@ t.test("a child by name gets its task's labels, and doesn't wait behind its orde
     ordered: true,
     labels: (depth: number) => ({ depth: String(depth) }),
     run: (depth: number, { call, runId }: ProcessorContext): unknown =>
-      depth === 1 ? runId : call('child', { processor: 'tree', arguments: 1 }),
+      depth === 1 ? runId : call('child', { processor: 'tree', arguments: 1, ordered: false }),
   });
   await work(t, tree);
   const { id } = await runs.submit(app, { processor: 'tree', arguments: 0, labels: { by: 'ada' } });
   const child = (await runs.result(id)).value as string;
   t.same((await runs.get(child))!.labels, { by: 'ada', depth: '1' });
+});
+
+t.test("a child by name is refused like a task's, if its caller is ordered by the same key", async (t) => {
+  const keys = { constant: 'k', computed: (tenant: string) => tenant };
+  for (const [app, key] of Object.entries(keys)) {
+    const child = task({
+      app,
+      name: 'child',
+      ordered: true,
+      key,
+      labels: (tenant: string) => ({ tenant }),
+      run: () => 'ran',
+    });
+    const caller = task({
+      app,
+      name: 'caller',
+      ordered: true,
+      run: (_: string, { call }: ProcessorContext) =>
+        Promise.all(
+          [call('typed', child, 'k'), call('named', { processor: 'child', arguments: 'k' })].map((each) =>
+            each.catch(({ name, message }) => `${name}: ${message.replace(/"(typed|named)"|\d+:\d+/g, '')}`),
+          ),
+        ),
+    });
+    await work(t, child, caller);
+    const outcomes = async (key: string) =>
+      (await runs.result((await runs.submit(app, { processor: 'caller', arguments: '', key })).id)).value as string[];
+    const [typed, named] = await outcomes('k');
+    t.match(typed, /wait for ever behind its caller/, app);
+    t.equal(named, typed, app);
+    const refused = await runs.searchPage({ app, labels: { tenant: 'k' } });
+    t.match(refused.runs, [{ state: 'REFUSED' }, { state: 'REFUSED' }], 'an erasure would find both');
+    t.same(await outcomes('other'), ['ran', 'ran'], app);
+  }
 });
 
 t.test('a job and a waiting run show what will apply, and no change makes that their own', async (t) => {

@@ -13,6 +13,7 @@ import type { JobSnapshot, RunSnapshot } from '../core/queries/snapshots.js';
 import { argumentsOf, digestIn } from '../core/runs/arguments-cache.js';
 import { expiredError, lostError, overdueError, unstoppedError } from '../core/runs/end-texts.js';
 import { orphanError } from '../core/runs/orphans.js';
+import { behindCallerError } from '../core/runs/run-lines.js';
 import { outputCount } from '../core/runs/run-outputs.js';
 
 type RunView = taskd.RunView.$Properties;
@@ -266,7 +267,10 @@ function errorWithoutReport({ state, attempt, lost, undoLeft }: RunEnd, type: nu
       return taskd.RunWoken.decode(value).error;
     case taskd.RecordType.RUN_PREPARED:
       return (
-        taskd.RunPrepared.decode(value).error || "not executed, because another run has its task's idempotency key"
+        taskd.RunPrepared.decode(value).error ||
+        (state === taskd.RunState.CANCELLED
+          ? "not executed, because another run has its task's idempotency key"
+          : behindCallerError)
       );
     case taskd.RecordType.RUN_REFUSED:
       return taskd.RunRefused.decode(value).message;

@@ -356,15 +356,16 @@ export class RunLines {
 
 const heldOrder = (appId: number, key: string): string => keyHash(orderedName(appId, key));
 
+export const behindCallerError =
+  'the child would wait for ever behind its caller, which is ordered by the same key: give the child another key, or switch its ordered off';
+
 /** Returns why a child would wait for ever behind one of its callers, or cancel it. Otherwise returns ''. */
 export function callerConflict(
   { appId, processor, policy }: taskd.RunSubmit.$Properties,
   heldKeys: readonly string[],
 ): string {
   const key = policy?.key ?? '';
-  if (policy?.ordered && heldKeys.includes(heldOrder(appId!, key))) {
-    return 'the child would wait for ever behind its caller, which is ordered by the same key: leave ordered out, or give the child another key';
-  }
+  if (policy?.ordered && heldKeys.includes(heldOrder(appId!, key))) return behindCallerError;
   const isRival = Boolean(policy?.overlap) && heldKeys.includes(keyHash(scopeOf(appId!, processor ?? '', key)));
   return isRival
     ? 'the child would cancel its own caller, which has the same processor and key: leave overlap out, or give the child another key'

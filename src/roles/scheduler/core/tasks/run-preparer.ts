@@ -89,9 +89,18 @@ export class RunPreparer {
     let later = lacked & (computedBits(task.current) | Bit.idempotencyKey);
     if (later & Bit.key) later |= Bit.ordered;
     if (later !== 0) this.#state.observer?.preparations.add(row);
-    if ((lacked & ~later) === 0) return false;
-    const policy = this.#policyFor(row, task, lacked & ~later, noComputed, isDebounced, heldKeys);
-    this.#give(row, task, lacked & ~later, noComputed, policy);
+    let bits = lacked & ~later;
+    if (bits === 0) return false;
+    const policy = this.#policyFor(row, task, bits, noComputed, isDebounced);
+    if (this.#isBehindCaller(row, bits, policy, heldKeys)) {
+      policy.ordered = false;
+      if (this.#state.rules >= replayRulesOutcomes) {
+        // Its RunPrepared refuses it, once it has its labels.
+        bits &= ~Bit.ordered;
+        if (later === 0) this.#state.observer?.preparations.add(row);
+      }
+    }
+    this.#give(row, task, bits, noComputed, policy);
     return true;
   }
 
@@ -121,17 +130,22 @@ export class RunPreparer {
       this.#machine.ends.endAsDuplicate(row, message.keyHolder, offset, appendMs);
       return true;
     }
-    if (message.error !== '') {
+    const endAs = (state: taskd.RunState): true => {
       // An erasure must find the run's arguments.
       const labelsBit = rules < replayRulesDefaults ? 0 : bits & message.computed & Bit.labels;
       waiting.stopWaiting(row);
       if (labelsBit !== 0) this.#give(row, task!, labelsBit, message, noPolicy);
-      this.#machine.ends.end(row, RunState.DEAD, offset, appendMs);
+      this.#machine.ends.end(row, state, offset, appendMs);
       return true;
-    }
+    };
+    if (message.error !== '') return endAs(RunState.DEAD);
     const before = runs.policyOf(row) ?? noPolicy;
     const isDebounced = debounces.of(row) !== undefined;
-    const policy = this.#policyFor(row, task!, bits, message, isDebounced, relations.callers.get(row)?.heldKeys);
+    const policy = this.#policyFor(row, task!, bits, message, isDebounced);
+    if (this.#isBehindCaller(row, bits, policy, relations.callers.get(row)?.heldKeys)) {
+      if (rules >= replayRulesOutcomes) return endAs(RunState.REFUSED);
+      policy.ordered = false;
+    }
     let lacked = bits & computedBits(task!.current) & ~message.computed;
     if (lacked & Bit.labels && this.#dropUnlabelledUses(row, policy)) lacked |= Bit.uses;
     const isNewRival = scheduledRivals.awaitsKey(row);
@@ -283,16 +297,17 @@ export class RunPreparer {
     bits: number,
     computed: Computed,
     isDebounced: boolean,
-    heldKeys: readonly string[] | undefined,
   ): taskd.RunPolicy {
-    const { runs, specs, relations, journals, lines } = this.#state;
+    const { runs, specs, relations, journals } = this.#state;
     if (relations.groups.has(row)) bits &= ~wholeBits;
     if (isDebounced) bits &= ~(partsBits | Bit.ordered);
     if (runs.hasTrait(row, Trait.PART) || journals.hasEntries(row)) bits &= ~partsBits;
-    const policy = fixedPolicy(runs.policyOf(row) ?? noPolicy, specs.at(runs.spec.get(row)), current!, computed, bits);
-    // A child would wait for ever behind its caller.
-    if (bits & Bit.ordered && heldKeys?.includes(lines.orderedPlace(row, policy.key))) policy.ordered = false;
-    return policy;
+    return fixedPolicy(runs.policyOf(row) ?? noPolicy, specs.at(runs.spec.get(row)), current!, computed, bits);
+  }
+
+  /** True if its task's order would make a child wait for ever behind one of its callers. */
+  #isBehindCaller(row: number, bits: number, { ordered, key }: taskd.RunPolicy, heldKeys?: readonly string[]): boolean {
+    return (bits & Bit.ordered) !== 0 && ordered && !!heldKeys?.includes(this.#state.lines.orderedPlace(row, key));
   }
 
   /** The run must not be in a line, at a gate or in a ready queue. */
