@@ -194,7 +194,7 @@ export const sections: readonly Section[] = [
     commands: { '': 'bulk --peer graphile,pg-boss' },
     load:
       '100,000 runs of 100 bytes are submitted to a new server, and then executed. The time ends when the last result ' +
-      'is stored. Each run must arrive exactly once. All sides run on the same Node.js, version 22 or later.',
+      'is stored. Each run must arrive exactly once.',
     columns: { ...rate, submitsPerSec: 'submitted/s', drainsPerSec: 'executed/s' },
     termsHeading: 'durability',
     pairs: [['', 'graphile.']],
@@ -269,9 +269,7 @@ export const sections: readonly Section[] = [
     title: 'Importing the library',
     commands: { '': 'import --peer bullmq' },
     ownRounds: 'Medians of 21 processes for each side, in turns',
-    load:
-      'A new process imports the library. The CPU time of a process that imports nothing is subtracted. The order ' +
-      'depends on the version of Node.js: on version 20, taskd needs the least.',
+    load: 'A new process imports the library. The CPU time of a process that imports nothing is subtracted.',
     columns: { importCpuMs: 'CPU ms' },
     termsHeading: 'imports',
     sides: () => [
