@@ -252,11 +252,12 @@ function errorWithoutReport({ state, attempt, lost, undoLeft }: RunEnd, type: nu
     case taskd.RecordType.APP_DELETE:
       return 'cancelled because its app was deleted';
     case taskd.RecordType.RUN_JOINED: {
-      const { parts, hasSummary, missing } = taskd.RunJoined.decode(value);
+      const { parts, hasSummary, missing, isOverdue } = taskd.RunJoined.decode(value);
       const { failed, total } = parts!;
       if (missing > 0)
         return `${missing} of its ${total} items have not arrived, because its caller has stopped sending: repeat the call with the same idempotency key, or map the missing items anew`;
       if (state === taskd.RunState.CANCELLED) return 'cancelled with its parts';
+      if (isOverdue) return overdueError();
       if (!failed) return '';
       if (!hasSummary) return `${failed} of its ${total} parts did not succeed`;
       return `${failed} of its ${total} parts did not succeed, so its summary did not run: replay it, with allowFailures if a part can't succeed`;

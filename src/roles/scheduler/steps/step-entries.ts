@@ -108,8 +108,10 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
       const isSuccess = taskd.RunReport.decode(value).outcome === taskd.Outcome.OUTCOME_SUCCEEDED;
       return childEnd(isSuccess ? RunState.SUCCEEDED : RunState.DEAD);
     }
-    case RecordType.RUN_JOINED:
-      return childEnd(taskd.RunJoined.decode(value).parts?.failed ? RunState.DEAD : RunState.SUCCEEDED);
+    case RecordType.RUN_JOINED: {
+      const { parts, isOverdue } = taskd.RunJoined.decode(value);
+      return childEnd(isOverdue ? RunState.TIMED_OUT : parts?.failed ? RunState.DEAD : RunState.SUCCEEDED);
+    }
     case RecordType.STEP_DUE:
       return due;
     case RecordType.RUN_SIGNAL: {

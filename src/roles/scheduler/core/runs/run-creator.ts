@@ -34,7 +34,7 @@ import { handOver, isHalfUndone, undoConflict } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
 import { endState } from '../stops/run-stop.js';
 import { StopFact } from '../stops/stop-facts.js';
-import { stopOf } from '../stops/stored-stop.js';
+import { joinsOverdue, stopOf } from '../stops/stored-stop.js';
 import { removedBits } from '../tasks/attempt-settings.js';
 import { noPolicy, taskOf, usesOfReplay } from '../tasks/fixed-settings.js';
 import { RunPreparer } from '../tasks/run-preparer.js';
@@ -607,7 +607,7 @@ export class RunCreator {
   }
 
   /** RunJoined: all parts have ended. Ends the parent, or queues it for its summary. */
-  joined({ run, parts, missing }: taskd.RunJoined, offset: number, appendMs: number): boolean {
+  joined({ run, parts, missing, isOverdue }: taskd.RunJoined, offset: number, appendMs: number): boolean {
     const { runs, relations } = this.#state;
     const row = this.#parentRow(run);
     const group = relations.groups.get(row);
@@ -620,6 +620,7 @@ export class RunCreator {
     if (!group?.isComplete) return false;
     // An erasure can turn a success into a failure. The parent's error and its caller take the count from the record.
     if (this.#state.rules >= replayRulesStopping && (parts?.failed ?? 0) !== group.failed) return false;
+    if (isOverdue !== joinsOverdue(this.#state, row, group)) return false;
     const { summary } = runs.policyOf(row)!;
     if (group.isCancelled || summary === '' || (group.failed > 0 && !allowsFailures(this.#state, row))) {
       const state = group.failed === 0 ? RunState.SUCCEEDED : RunState.DEAD;

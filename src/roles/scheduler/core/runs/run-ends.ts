@@ -140,7 +140,10 @@ export class RunEnds {
     this.#state.progress.evict(row);
     pastAttempts.evict(row);
     relations.erase(row);
-    if (runs.isDeadLetter(row)) this.#state.recencies.keepForCaller(row);
+    if (runs.isDeadLetter(row)) {
+      this.#state.recencies.keepForCaller(row);
+      this.#state.calls.undone.note(row);
+    }
     this.#state.recencies.release(row);
     if (this.#state.rules >= replayRulesTogether) queues.dropRoute(row);
     runs.terms.setLabels(row, []);
@@ -184,6 +187,7 @@ export class RunEnds {
     app.incompleteUndos?.remove(runs.id.get(dead));
     this.#state.debounces.forget(dead);
     this.#state.recencies.unlisted(dead);
+    this.#state.calls.undone.note(dead);
     this.#memory.rememberEnded(dead);
   }
 }

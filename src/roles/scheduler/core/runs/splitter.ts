@@ -5,6 +5,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
 import type { Shortage } from '../shortage.js';
+import { joinsOverdue } from '../stops/stored-stop.js';
 import { type FixedState, lackedBits } from '../tasks/fixed-settings.js';
 import { Orphans } from './orphans.js';
 import type { PartGroup } from './part-group.js';
@@ -19,7 +20,7 @@ const unbornMax = 10_000;
 /** While memory is low, a parent isn't split while this many runs of its processor are ready: the workers have enough. */
 const readyMax = 5_000;
 
-type State = FixedState & Tables<'windDowns' | 'ownership'>;
+type State = FixedState & Tables<'windDowns' | 'ownership' | 'stopFacts'>;
 
 /** Decides when to split a parent run into parts, when to join the parts, and when to replay the parent. See part-group.ts. */
 export class Splitter {
@@ -56,7 +57,8 @@ export class Splitter {
         decisions.addOnRun(row, RecordType.PARENT_REPLAY, taskd.ParentReplay.encode({ epoch, run }).finish());
       } else if (group?.isComplete && (isDue || group.isCancelled)) {
         const hasSummary = runs.policyOf(row)!.summary !== '' || null;
-        const value = taskd.RunJoined.encode({ epoch, run, parts: group.counts, hasSummary }).finish();
+        const isOverdue = joinsOverdue(this.#state, row, group) || null;
+        const value = taskd.RunJoined.encode({ epoch, run, parts: group.counts, hasSummary, isOverdue }).finish();
         decisions.addOnRun(row, RecordType.RUN_JOINED, value);
       } else if (isDue && group === undefined && lackedBits(this.#state, row) !== 0) {
         // The parts get their settings from the parent.

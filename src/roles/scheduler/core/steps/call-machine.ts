@@ -21,6 +21,8 @@ import { heldKeyForms } from './held-keys.js';
 
 const superseded =
   'the earlier child of this call is superseded by a newer run with its key: if its arguments are still right, replay from this step';
+const undone =
+  'the earlier child of this call has undone its steps, and is gone: replay from this step to get a new child, with new keys';
 const heldUp = 'the earlier child of this call is held up by another run: replay again when that has ended';
 
 type State = Tables<
@@ -111,13 +113,14 @@ export class CallMachine {
   /** Gives a call the run of an earlier call. Returns false if that run has changed since the owner looked. */
   #adopt(
     guest: Guest,
-    { run, state, cause, isSuperseded, isCorrected }: taskd.EarlierChild,
+    { run, state, cause, isSuperseded, isUndone, isCorrected }: taskd.EarlierChild,
     caller: taskd.Caller,
     child: taskd.RunSubmit.$Properties,
     appendMs: number,
   ): boolean {
     const { runs, calls, relations, erasures, recencies, budgets, queues, rules } = this.#state;
-    if (erasures.covers(guest.appId, run) && !(isSuperseded && rules >= replayRulesOutcomes)) return false;
+    if (erasures.covers(guest.appId, run) && !((isSuperseded || isUndone) && rules >= replayRulesOutcomes))
+      return false;
     if (state !== 0) {
       calls.addGuest({ ...guest, child: run, state, cause });
       this.#state.windDowns.beginLocal(run);
@@ -130,6 +133,7 @@ export class CallMachine {
       return true;
     };
     if (isSuperseded) return refuse(superseded);
+    if (isUndone) return refuse(undone);
     const row = runs.find(run);
     if (row === 0 || !(runs.isLive(row) || runs.isDeadLetter(row))) return false;
     if (runs.isLive(row) && !calls.liveGuests.has(run) && !calls.open.has(run)) {

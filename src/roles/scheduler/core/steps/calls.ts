@@ -22,6 +22,7 @@ import { isLimiting, type LimitState, limitKeyOf, limitsOf } from '../tasks/appl
 import { heldKeyForms } from './held-keys.js';
 import type { Journals, Loan } from './journals.js';
 import { OffsetMap } from './offset-map.js';
+import { UndoneChildren } from './undone-children.js';
 import type { WindDown, WindDowns } from './wind-downs.js';
 
 /** A call whose child's end will close it. */
@@ -100,9 +101,11 @@ export class Calls {
   readonly peers: Set<number> = new Set<number>();
   /** The remote calls and the guests that have changed, up to `changesMax`. The relay empties the list. */
   readonly changes: (RemoteCall | Guest)[] = [];
+  readonly undone: UndoneChildren;
 
   constructor(state: CallState) {
     this.#state = state;
+    this.undone = new UndoneChildren(state);
   }
 
   addCall(call: Call): void {
@@ -233,8 +236,11 @@ export class Calls {
   /** Returns the run of this shard that a call with this origin should adopt, if any. Only for the owner's decisions. */
   earlierChild(appId: number, origin: Origin): taskd.EarlierChild.$Properties | undefined {
     const kept = this.#keptChild(appId, origin);
-    const run = kept === undefined ? this.#state.recencies.supersededChild(origin) : undefined;
-    return run === undefined ? kept : { run, isSuperseded: true };
+    if (kept !== undefined) return kept;
+    const superseded = this.#state.recencies.supersededChild(origin);
+    if (superseded !== undefined) return { run: superseded, isSuperseded: true };
+    const undone = this.undone.find(origin);
+    return undone === undefined ? undefined : { run: undone, isUndone: true };
   }
 
   #keptChild(appId: number, { originRun, originMs }: Origin): taskd.EarlierChild.$Properties | undefined {
@@ -294,6 +300,7 @@ export class Calls {
     for (const some of inParts(rows, partEntriesMax))
       yield { children: some.map((row) => ({ run: runs.id.get(row), caller: callers.get(row)! })) };
     for (const loans of inParts(this.#allLoans(), partEntriesMax)) yield { loans };
+    for (const undone of inParts(this.undone.values(), partEntriesMax)) yield { undone };
   }
 
   /** Call this after the runs and the journals have been restored. */
@@ -321,6 +328,7 @@ export class Calls {
     }
     relations.callers.packUnused();
     for (const { run, appId, at } of saved.loans as taskd.SavedLoan[]) journals.addLoan(runs.find(run), { appId, at });
+    for (const child of saved.undone as taskd.SavedUndoneChild[]) this.undone.add(child);
   }
 
   #changed(change: RemoteCall | Guest): void {

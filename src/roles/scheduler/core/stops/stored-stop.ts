@@ -1,7 +1,8 @@
 /** Reads and writes a run's `RunStop`. Checkpoints have it as bits in several columns. */
 import { MarkState } from '../../../../model/marks.js';
-import { replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesOutcomes, replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
+import type { PartGroup } from '../runs/part-group.js';
 import { Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
 import { endState, isUndoing, notStopped, type RunStop } from './run-stop.js';
@@ -53,4 +54,9 @@ export function undoneState(state: State, row: number): taskd.RunState {
   const { marks, undoing } = state.journals.of(row) ?? {};
   if (marks === undefined || stop.isForced) return endState(stop);
   return marks.withState(MarkState.UNDO_FAILED).length > 0 ? RunState.DEAD : undoing!.state;
+}
+
+/** See `RunJoined.is_overdue`. */
+export function joinsOverdue(state: State & Tables<'rules'>, parent: number, { isCancelled }: PartGroup): boolean {
+  return isCancelled && state.rules >= replayRulesOutcomes && endState(stopOf(state, parent)) === RunState.TIMED_OUT;
 }
