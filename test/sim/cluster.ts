@@ -139,6 +139,15 @@ export class Cluster {
     return this.servers.find(({ name }) => line?.includes(` ${name}: `));
   }
 
+  /** A new cluster of replicas needs all its brokers until each has joined. */
+  get #isFormed(): boolean {
+    const entries = this.#world.log.lines.filter((line) =>
+      /: this broker has (founded|joined) the cluster \{/.test(line),
+    );
+    const hasJoined = ({ name }: SimProcess): boolean => entries.some((line) => line.includes(` ${name}: `));
+    return this.#settings.brokers === undefined || this.servers.every(hasJoined);
+  }
+
   start(): void {
     const [server, client, ...workers] = this.processes.filter((process) => !this.#schedulers.includes(process));
     const together = (runtime: Runtime): Promise<RunningRoles> =>
@@ -168,7 +177,7 @@ export class Cluster {
    * several schedulers never works again, so another one must take its shards.
    */
   settle(): void {
-    if (this.#schedulers.length > 1)
+    if (this.#schedulers.length > 1 && this.#isFormed)
       this.#schedulers[this.#world.random.below(this.#schedulers.length)]!.pause(Number.POSITIVE_INFINITY);
     const client = this.#world.process('client');
     client.kill();
