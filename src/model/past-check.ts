@@ -8,6 +8,8 @@
  * Earlier entries may be passed over, as removed. But code that passes over a true patch and also the first step or call after
  * it has not just lost the condition. It is older than the patch, and would skip the rest of its work. So it must ask for that one.
  *
+ * The code's return is a request too, but it waits only for that step, and for the true patches after the latest outcome.
+ *
  * What is *aside* is never held back, need not be asked for, and is no latest outcome: see `Step.is_aside`.
  */
 import { crc32 } from '../base/crc32.js';
@@ -28,6 +30,9 @@ export const hashOfName = (name: string): number => crc32(Buffer.from(name));
 
 /** Begins the name of the RESULT that stores the answer of `patched`. */
 export const patchPrefix = 'taskd.patched ';
+
+/** The name under which code that has returned, or restarts, asks whether it may end. It gets no entry. */
+export const returnName = 'taskd.return';
 
 export const isAside = ({ isAside, isStatus, repliesTo }: Step): boolean =>
   !!(isAside || isStatus) || repliesTo != null;
@@ -87,8 +92,9 @@ export class PastCheck {
   /** The code has come to this name. `mayBeNew`: it has no entry, and is not aside. `latest` is the place of its latest outcome. */
   asked(name: string, mayBeNew: boolean, latest: number): void {
     if (this.#unasked.size > 0) this.#unasked.delete(name);
-    if (mayBeNew && this.#unasked.size > 0 && !this.#listed.has(hashOfName(name))) {
-      if (!this.#hasNew) this.#passOver(latest);
+    if (name === returnName) this.#returned(latest);
+    else if (mayBeNew && this.#unasked.size > 0 && !this.#listed.has(hashOfName(name))) {
+      if (!this.#hasNew) this.#keepUnasked((_, index) => index > latest);
       this.#hasNew = true;
       this.#held.add(name);
     } else if (mayBeNew) this.#unlisted.add(name);
@@ -97,10 +103,20 @@ export class PastCheck {
     this.#held.clear();
   }
 
-  #passOver(latest: number): void {
-    const lacksPatch = (name: string) => this.#patchesBefore?.get(name)?.some((patch) => this.#unasked.has(patch));
-    const removed = [...this.#unasked].filter(([name, index]) => index <= latest && !lacksPatch(name));
+  #returned(latest: number): void {
+    const isSkipped = (name: string, index: number): boolean => index > latest && name.startsWith(patchPrefix);
+    if (![...this.#unasked].some(([name, index]) => isSkipped(name, index) || this.#lacksPatch(name))) return;
+    this.#keepUnasked(isSkipped);
+    this.#held.add(returnName);
+  }
+
+  #keepUnasked(isKept: (name: string, index: number) => boolean): void {
+    const removed = [...this.#unasked].filter(([name, index]) => !isKept(name, index) && !this.#lacksPatch(name));
     for (const [name] of removed) this.#unasked.delete(name);
+  }
+
+  #lacksPatch(name: string): boolean {
+    return this.#patchesBefore?.get(name)?.some((patch) => this.#unasked.has(patch)) ?? false;
   }
 
   get isHolding(): boolean {

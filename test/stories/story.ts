@@ -125,7 +125,7 @@ type Action =
   | Signal
   /** `isHeld`: until then, the run has waited for code that fits it. */
   | { readonly cancel: true; readonly force?: boolean; readonly isHeld?: true }
-  | { readonly deploy: Code }
+  | { readonly deploy: Code; readonly isHeld?: true }
   /** With `code`, the replay gets new arguments, which have this code. */
   | { readonly replay: true; readonly fromStep?: string; readonly code?: Code }
   /** Replays, purges or cancels the child of this call. */

@@ -26,7 +26,7 @@ const noDefaults: StepDefaults = {};
 /** What a flow uses of its `Attempt`. */
 interface AttemptOfFlow
   extends ExecutingAttempt,
-    Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'isHosted'> {
+    Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'isHosted' | 'standsIn'> {
   readonly deferred: Deferred | undefined;
   readonly stopped: AttemptStopped | undefined;
   readonly hasEnded: boolean;
@@ -61,6 +61,7 @@ export class AttemptFlow {
   readonly #attempt: AttemptOfFlow;
   #link: JournalLink | undefined;
   #isCancelFinal = false;
+  #hasRefusal = false;
   /** See `endWith`. */
   #ending: Error | undefined;
   #endCall: ((error: Error) => void) | undefined;
@@ -106,16 +107,30 @@ export class AttemptFlow {
       if (attempt.hasEnded) return tooLate(kind, name);
       const problem = this.#problemWith(kind);
       if (problem !== '') return Promise.reject(invalid(problem));
-      this.execution = new Execution(attempt);
-      if (attempt.acceptsArguments) this.acceptance.add({ hasArguments: true });
-      if (attempt.stopped !== undefined) this.stop();
-      if (attempt.isHeld) this.execution.hold();
     }
+    const execution = this.execution ?? this.#beginExecution();
     if (this.hasCalledRestart && (kind === 'sleep' || kind === 'waitFor')) {
       const text = `the processor goes on to ${kind} "${name}" after it has called restart: ${returnRestart}`;
-      if (!this.execution.isRepeating) this.warnOnce('restart', text);
+      if (!execution.isRepeating) this.warnOnce('restart', text);
     }
-    return this.execution.ask(kind, name, second, third);
+    return execution.ask(kind, name, second, third);
+  }
+
+  #beginExecution(): Execution {
+    const attempt = this.#attempt;
+    const execution = (this.execution = new Execution(attempt));
+    if (attempt.acceptsArguments) this.acceptance.add({ hasArguments: true });
+    if (attempt.stopped !== undefined) this.stop();
+    if (attempt.isHeld) execution.hold();
+    return execution;
+  }
+
+  /** See `Execution.fitted`. Code that has used no step can be older than its run too. */
+  fitted(): Promise<void> | undefined {
+    const { start, defaults } = this;
+    if (start.length === 0 || start.isUndoing || defaults.catchUp) return undefined;
+    if (this.#attempt.standsIn || this.#problemWith('return') !== '') return undefined;
+    return (this.execution ?? this.#beginExecution()).fitted();
   }
 
   #problemWith(kind: string): string {
@@ -252,10 +267,16 @@ export class AttemptFlow {
     (this.#warned ??= new Set()).add(subject);
   }
 
+  /** A step or call that the processor has asked for after a failure gets the cancel. A later refusal says more. */
+  noteCancelAfterFailure(name: string): void {
+    if (isStrict(this.start)) this.refusedStep ??= name;
+  }
+
   /** The processor has asked for something cancellable after it has got the cancel. */
   noteRefusal(kind: string, name: string, isRepeated = false): void {
     if (!isStrict(this.start) || (kind !== 'step' && kind !== 'call')) return;
-    this.refusedStep ??= name;
+    if (!this.#hasRefusal) this.refusedStep = name;
+    this.#hasRefusal = true;
     const cause = this.start.isUndoing ? 'the run is undoing its steps' : 'the run is cancelled';
     const text = `${kind} "${name}" has not begun, because ${cause}: if it undoes work, give it cancellable: false`;
     this.warnOnce('refusal', isRepeated ? undefined : text);

@@ -268,6 +268,8 @@ export class Attempt extends DispatchedLease {
     if (execution?.isSuspended) return new Promise(() => execution.suspension.wentOn());
     const early = this.earlyReturn(value);
     if (early !== undefined) return this.threw(early) ?? Promise.resolve({ error: early });
+    const fitted = this.#flow?.fitted();
+    if (fitted !== undefined) return fitted.then(() => this.returned(value));
     // For example, the processor has raced a step against its signal.
     if (execution !== undefined && this.flow.delaysUndoing) return this.threw(this.stopped);
     const error = execution?.returned();

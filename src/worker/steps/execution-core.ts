@@ -37,7 +37,7 @@ import {
   repeats,
   toRedo,
 } from '../../model/flow-rules.js';
-import { isAside, PastCheck } from '../../model/past-check.js';
+import { isAside, PastCheck, returnName } from '../../model/past-check.js';
 import { replayRulesConversations } from '../../model/replay-rules.js';
 import { beginsWait, lateTryEnd, openingKinds, ownCancel } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
@@ -158,6 +158,8 @@ export class ExecutionCore<A extends Manner> {
   observer: { applied(entry: JournalEntry, index: number): void } | undefined;
   /** Undefined for a cancelled run, which is exempt. */
   readonly pastCheck: PastCheck | undefined;
+  /** In a cancelled run, it judges only the return. */
+  readonly #past: PastCheck;
   readonly #start: JournalStart;
   readonly #mayBegin: () => boolean;
   #position = firstLine;
@@ -218,7 +220,8 @@ export class ExecutionCore<A extends Manner> {
     this.#mayBegin = mayBegin;
     this.#start = start;
     this.#length = start.length;
-    this.pastCheck = start.isCancelled ? undefined : new PastCheck(start);
+    this.#past = new PastCheck(start);
+    this.pastCheck = start.isCancelled ? undefined : this.#past;
   }
 
   get numbered(): NumberedEntries {
@@ -255,6 +258,21 @@ export class ExecutionCore<A extends Manner> {
   get mismatch(): PastCheck['mismatch'] | undefined {
     const { step, missing } = this.leavesWith ?? {};
     return step ? { step, missing: missing! } : this.pastCheck?.isHolding ? this.pastCheck.mismatch : undefined;
+  }
+
+  /** The processor has returned. If it doesn't fit a cancelled run, its result doesn't make that succeed. */
+  returned(): void {
+    this.#past.asked(returnName, true, this.latest);
+    if (this.#start.isCancelled && this.#past.isHolding) this.isCancelHanded = true;
+  }
+
+  /** True while the processor has returned, but may not end because it doesn't fit the run. */
+  get holdsReturn(): boolean {
+    return this.pastCheck?.holds(returnName) ?? false;
+  }
+
+  get #isAwaiting(): boolean {
+    return this.#awaited.size > 0 || this.holdsReturn;
   }
 
   /** Call this instead of giving the latest outcome to the processor. Nothing more is handed out or begins, and the run leaves. */
@@ -295,7 +313,7 @@ export class ExecutionCore<A extends Manner> {
   /** True if the processor awaits something, and only a wait or a budget can let it go on. */
   get #isQuiet(): boolean {
     const holdsEnd = this.#spared.size > 0 && (this.cancelMode === 'closing' || this.#start.isUndoing);
-    if (this.isBusy || this.isBehind || (this.#awaited.size === 0 && !holdsEnd)) return false;
+    if (this.isBusy || this.isBehind || !(this.#isAwaiting || holdsEnd)) return false;
     return this.#paying === undefined || ![...this.#paying].some(({ payment }) => payment === 'asked');
   }
 
@@ -332,7 +350,7 @@ export class ExecutionCore<A extends Manner> {
       this.#caught.push(slot.outcome);
     }
     slot.isPatch = true;
-    this.pastCheck?.asked(name, false, this.latest);
+    this.#past.asked(name, false, this.latest);
     return Buffer.from(slot.outcome?.value ?? []).toString() === 'true';
   }
 
@@ -344,7 +362,7 @@ export class ExecutionCore<A extends Manner> {
     slot.pays = ask.uses !== undefined;
     slot.hasUndo = ask.undo !== undefined;
     if (slot.firstId === 0) slot.isAside = ask.isAside === true;
-    this.pastCheck?.asked(name, slot.firstId === 0 && !slot.isAside, this.latest);
+    this.#past.asked(name, this.pastCheck !== undefined && slot.firstId === 0 && !slot.isAside, this.latest);
     // A request after the processor's end is no reaction to its error, so a replay may still redo the step that has failed.
     slot.askNumber = this.cancelMode === 'closing' ? this.#asks : ++this.#asks;
     if (slot.state === 'done') return slot;
@@ -540,7 +558,7 @@ export class ExecutionCore<A extends Manner> {
     const hand = this.nextOutcome();
     this.#hasJustHanded = hand?.kind === 'hand';
     if (hand !== undefined) return hand;
-    if (this.isStopped) return this.isBusy || this.#awaited.size === 0 ? undefined : suspendReady;
+    if (this.isStopped) return this.isBusy || !this.#isAwaiting ? undefined : suspendReady;
     if (this.#committing.size > 0 || this.#outcomes.size > 0) return undefined;
     if (this.#toCancel?.size && !this.pastCheck?.isHolding) {
       if (this.#commit()) return undefined;
@@ -803,7 +821,7 @@ export class ExecutionCore<A extends Manner> {
       }
       if (!this.isLoaded) {
         this.#lastStored = this.known;
-        this.pastCheck?.read(step, id, this.known);
+        this.#past.read(step, id, this.known);
         this.isHalfway ??= isHalfwayEntry(step);
         if (NumberedEntries.concerns(step)) this.numbered.read(step, this.known);
       }

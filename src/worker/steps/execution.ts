@@ -70,6 +70,7 @@ export class Execution {
   #isReading = false;
   #isLoading = false;
   #onQuiet: (() => void) | undefined;
+  #onFit: (() => void) | undefined;
 
   constructor(attempt: ExecutingAttempt) {
     const { link, start } = attempt.flow;
@@ -218,6 +219,20 @@ export class Execution {
     }
   }
 
+  /**
+   * Call this before `returned`. Returns undefined if the code fits the run's past. Otherwise it resolves when another branch
+   * has come to what is missing, and never settles if the run is suspended for other code.
+   */
+  fitted(): Promise<void> | undefined {
+    const core = this.#core;
+    if (this.#state !== 'running' || this.#shared.broken !== undefined) return undefined;
+    this.#asks.whenLoaded(() => core.returned());
+    if (core.isLoaded && !core.holdsReturn) return undefined;
+    return new Promise((resolve) => {
+      this.#onFit = resolve;
+    });
+  }
+
   /** The processor has returned. Returns an error if the attempt has not succeeded all the same. */
   returned(): unknown {
     if (this.#state === 'running' && !this.#core.isStopped) this.#asks.warnOfForgotten();
@@ -301,6 +316,12 @@ export class Execution {
   readonly #turn = (): void => {
     this.#isPlanned = false;
     const core = this.#core;
+    if (this.#onFit && (this.#shared.broken !== undefined || (core.isLoaded && !core.holdsReturn))) {
+      this.#onFit();
+      this.#onFit = undefined;
+      this.#plan();
+      return;
+    }
     const mayAct = this.#state === 'running' && this.#shared.broken === undefined;
     this.#payments?.review(!mayAct);
     core.unmarkUnwanted(!mayAct);
@@ -483,6 +504,7 @@ export class Execution {
     for (const ask of this.#shared.unsettled) ask.reject(stopFor(error));
     this.#shared.unsettled.clear();
     this.#asks.enterEarly();
+    if (this.#onFit) this.#plan();
   }
 }
 

@@ -48,6 +48,40 @@ export const deploys: readonly Story[] = [
     events: [{ waitingAt: 'pause', deploy: [pause, pack] }, cancelHeld],
     expect: { state: 'CANCELLED', did: ['add tax'] },
   },
+  ...Object.entries<Code>({
+    'after its last wait': [price, pause],
+    'before the wait': [price],
+    'without any step': [],
+    'with a restart': [price, pause, { restart: [] }],
+  }).map(
+    ([how, deploy]): Story => ({
+      name: `code that lacks a true patch and the step behind it is held, although it only returns ${how}`,
+      code: [price, patch, pause, pack],
+      events: [{ waitingAt: 'pause', deploy }, cancelHeld],
+      expect: { state: 'CANCELLED', did: ['price', 'new check'], restarts: 0 },
+    }),
+  ),
+  {
+    name: 'code that returns where the run waits behind a true patch is held',
+    code: [price, { patched: 'grace', new: [pause, pack] }],
+    events: [{ waitingAt: 'pause', deploy: [price] }, cancelHeld],
+    expect: { state: 'CANCELLED', did: ['price'] },
+  },
+  {
+    name: 'a run that is held at the return goes on when the patch is back',
+    code: [patch, pause, pack],
+    events: [
+      { waitingAt: 'pause', deploy: [pause] },
+      { hour: 3, deploy: [patch, pause, pack], isHeld: true },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['new check', 'pack'] },
+  },
+  {
+    name: 'code returns without the conditions of its patches, and without its last steps',
+    code: [{ patched: 'grace', new: [{ sleep: 'grace', hours: 1 }] }, patch, price, pause],
+    events: [{ waitingAt: 'pause', deploy: [{ sleep: 'grace', hours: 1 }, { step: 'new check' }] }],
+    expect: { state: 'SUCCEEDED', did: ['new check', 'price'] },
+  },
   {
     name: 'the conditions of true patches can be removed, together with a later step',
     code: [{ patched: 'tax' }, patch, price, pause],

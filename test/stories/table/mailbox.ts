@@ -23,6 +23,12 @@ export const mailbox: readonly Story[] = [
     expect: { state: 'SUCCEEDED', got: { decision: 'reject' }, unreadSignals: 1 },
   },
   {
+    name: 'a function that has lost a race goes on, and reads its signal',
+    code: [{ race: 'decision', of: [[{ waitFor: 'approve' }, { step: 'note' }], [{ waitFor: 'reject' }]] }, pause],
+    events: rejectThenApprove,
+    expect: { state: 'SUCCEEDED', did: ['note'], got: { decision: 'reject', approve: 'approve' }, unreadSignals: 0 },
+  },
+  {
     name: 'the loser of a race is read if the code awaits it again',
     code: [
       { keep: 'approval', promise: { waitFor: 'approve' } },

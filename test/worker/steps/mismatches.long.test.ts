@@ -183,6 +183,25 @@ t.test('a branch that reaches the missing step after long work outside steps wak
   }),
 );
 
+t.test('a return waits for a slow branch that is on its way to a patch', (t) =>
+  onStage(async ({ client, elapse, worker }) => {
+    const order = (_: unknown, { patched, sleep, step, waitFor }: ProcessorContext): Promise<unknown> => {
+      const remind = async (): Promise<void> => {
+        await elapse(300);
+        if (await patched('reminder')) await step('remind', () => {});
+        await sleep('expiry', 3_600_000);
+      };
+      return Promise.race([waitFor('paid').then(() => 'paid'), remind()]);
+    };
+    await worker({ order });
+    const { id } = await client.runs.submit('a', { processor: 'order' });
+    await elapse(20_000);
+    await client.runs.signal(id, 'paid');
+    await elapse(5_000);
+    t.match(await client.runs.result(id, 1_000), { state: 'SUCCEEDED', value: 'paid' });
+  }),
+);
+
 t.test('a loop that catches each error neither blocks its worker nor begins a step', (t) =>
   onStage(async (stage) => {
     const shop = new Shop(stage);

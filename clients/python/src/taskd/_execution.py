@@ -140,7 +140,13 @@ def perform_here(
 
 
 def _call_plain(call: Call, middleware: Sequence[Middleware]) -> Outcome:
-    return _outcome(call.lease, lambda: around(middleware, call.contexts, lambda: _plain_to_end(call)))
+    def to_fit() -> Any:
+        result = around(middleware, call.contexts, lambda: _plain_to_end(call))
+        if call.may_lack_patch:
+            cast(Context, call.contexts[0])._on_loop(call.journals[0].fitted())
+        return result
+
+    return _outcome(call.lease, to_fit)
 
 
 def _plain_to_end(call: Call) -> Any:
@@ -158,7 +164,7 @@ def _plain_to_end(call: Call) -> Any:
     return result
 
 
-def _call_async(call: Call, middleware: Sequence[Middleware], start: Callable[[Job], None]) -> Awaitable[Any]:
+async def _call_async(call: Call, middleware: Sequence[Middleware], start: Callable[[Job], None]) -> Any:
     lease = call.lease
 
     async def call_wrapper() -> Any:
@@ -191,7 +197,10 @@ def _call_async(call: Call, middleware: Sequence[Middleware], start: Callable[[J
         await call.journals[0].wind_up(None)
         return result
 
-    return around_async(middleware, call.contexts, to_end)
+    result = await around_async(middleware, call.contexts, to_end)
+    if call.may_lack_patch:
+        await call.journals[0].fitted()
+    return result
 
 
 async def _endings(call: Call, ended: asyncio.Future[Outcome], grace: float | None) -> list[Ending]:
@@ -280,6 +289,10 @@ class Call:
         [context] = self.contexts
         args, kwargs = self.journals[0].acceptance.arguments(lambda: self._bind(self.lease))
         return self.processor.function(context, *args, **kwargs)
+
+    @property
+    def may_lack_patch(self) -> bool:
+        return bool(self.lease.run.get("steps")) and not self.processor.catch_up and self.journals[0].may_lack_patch
 
     async def close(self) -> None:
         closes = [each.close() for each in self.journals]

@@ -9,6 +9,10 @@ from collections.abc import Awaitable, Callable
 from ._model import Json
 from ._turns import Ask, Turns
 
+PATCH_PREFIX = "taskd.patched "
+RETURN = "taskd.return"
+"""The name under which code that has returned asks whether it may end."""
+
 
 class Past:
     def __init__(self, turns: Turns, check: Callable[[], Awaitable[tuple[set[str], Json]]]) -> None:
