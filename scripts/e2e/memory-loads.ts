@@ -211,6 +211,25 @@ export const neighbours: Record<string, (scene: Scene) => Promise<void>> = {
     await client.jobs.put('shop', 'tick', { processor: 'tick', everyMs: 1_000 });
     await until('the job of the small app has fired', () => fires >= 3);
   },
+  async 'large-statuses'({ client: { runs }, worker }) {
+    const report = async (_: unknown, { setStatus, sleep, waitFor }: ProcessorContext) => {
+      for (let i = 0; i < 5; i++) {
+        await setStatus(unique().repeat(1_660));
+        await sleep(`pause ${i}`, 100);
+      }
+      await waitFor('done');
+    };
+    await worker({ app: 'reports', processors: { report } });
+    const flows = await times(600, () => runs.submit('reports', { processor: 'report' }));
+    for (const { id } of flows) {
+      await runs.submit('shop', { processor: 'remind', delayMs: dayMs });
+      await runs.signal(id, 'done');
+    }
+    for (const { id } of flows) {
+      await runs.result(id);
+      await runs.submit('shop', { processor: 'remind', delayMs: dayMs });
+    }
+  },
   async 'log-flood'({ client, worker }) {
     const flood = async (_: unknown, { log, emit }: ProcessorContext) => {
       for (let i = 0; i < 100; i++) log('x'.repeat(8_000));
