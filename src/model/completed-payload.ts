@@ -46,12 +46,32 @@ export function withCompleted<R>(
   const restored = snapshotOf(arrival.value);
   const complete = (output: unknown, places?: readonly Path[]): R | Promise<R> => {
     const input = places === undefined ? restored : arrival.plain()!(places);
-    const added = isJob ? [] : changesBetween(input, output).filter(({ before }) => before === undefined);
+    const added = isJob ? [] : changesBetween(input, output).filter(isAddition);
     if (added.length === 0) return use(output, bytes);
     const completed = new Completion(sending, output).with(added);
     return completed instanceof Promise ? completed.then((stored) => use(output, stored)) : use(output, completed);
   };
   return withParsed(schema, arrival, complete, refusal) as R | Promise<R>;
+}
+
+/** A field that a schema has added to a payload. */
+export type Field = readonly [path: Path, value: unknown];
+
+/** Returns the fields that `withCompleted` would store, among those that the schema has `added` to its `output`. */
+export async function addedFields(sending: Sending, output: unknown, added: readonly Change[]): Promise<Field[]> {
+  const decoded = (bytes: Uint8Array): unknown => decodePayload(bytes, sending.what, sending.format);
+  const completed = await new Completion(sending, output).with(added);
+  const changes = changesBetween(decoded(sending.bytes), decoded(completed));
+  return changes.filter(isAddition).map(({ path, after }) => [path, after]);
+}
+
+export const isAddition = ({ before }: Change): boolean => before === undefined;
+
+/** Returns the payload with these fields. Throws if one has no place there. */
+export function withFields({ bytes, what, format }: Omit<Sending, 'schema'>, fields: readonly Field[]): Uint8Array {
+  const holder = { root: decodePayload(bytes, what, format) };
+  for (const [path, value] of fields) Object.defineProperty(...slotOf(holder, path), { value, enumerable: true });
+  return asEncoded(encodePayload(holder.root, what, format));
 }
 
 /** Finds the added fields that can be stored. It never fails, because the payload is valid without them. */
@@ -159,11 +179,10 @@ class Completion {
   #bytesWith(added: readonly Change[]): Uint8Array {
     const { bytes } = this.#sending;
     if (added.length === 0) return bytes;
-    const holder = { root: this.#decode(bytes) };
-    for (const { path, after } of added) {
-      Object.defineProperty(...slotOf(holder, path), { value: after, enumerable: true });
-    }
-    return this.#encode(holder.root);
+    return withFields(
+      this.#sending,
+      added.map(({ path, after }) => [path, after]),
+    );
   }
 
   #canEncode(value: unknown): boolean {
@@ -193,7 +212,7 @@ class Completion {
 /** Returns the object and the key of the field at `path` below `holder.root`. */
 function slotOf(holder: { root: unknown }, path: Path): [object, string | number] {
   let slot: [object, string | number] = [holder, 'root'];
-  for (const key of path) slot = [Reflect.get(...slot), key];
+  for (const key of path) slot = [Object.hasOwn(...slot) ? Reflect.get(...slot) : undefined, key];
   return slot;
 }
 

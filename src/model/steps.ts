@@ -19,6 +19,8 @@ export const waitNamesMax = 100;
 export const leftArtifactsMax = 1_000;
 /** Maximum size of a run's status. */
 export const statusBytesMax: number = 64 * 1024;
+/** Maximum size of `Accepted.defaults`. */
+export const defaultsBytesMax: number = 16 * 1024;
 /** How long a signal's idempotency key, and its reply, hold across restarts and next runs. */
 export const signalKeyMs = 86_400_000;
 /** How long a cancelled run may compensate, counted from when a worker first gets it for that. */

@@ -66,15 +66,65 @@ t.test('each way to a run stores the generated id, but a job does not', async (t
   t.strictSame(client.decode((await client.jobs.get(app, 'job'))!.arguments), {});
 });
 
-t.test('a worker names a generated value in a run that began by name', async (t) => {
+t.test('a worker names a generated value that no run can keep', async (t) => {
   let resolve!: (text: string) => void;
   const warned = new Promise<string>((given) => (resolve = given));
-  const timed = z.object({ atMs: z.number().default(() => Date.now()), copies: z.number().default(1) });
+  const timed = z.object({ copies: z.number().default(1) }).transform((each) => ({ ...each, atMs: Date.now() }));
   const warn = (_: unknown, text = ''): void => void (text.includes('schema') && resolve(text));
-  await startWorker(t, [task({ app: 'name', name: 'p', schema: timed, run: () => {} })], { ...silentLogger, warn });
+  const tasks = [
+    task({ app: 'name', name: 'kept', schema, run: () => {} }),
+    task({ app: 'name', name: 'p', schema: timed, run: () => {} }),
+  ];
+  await startWorker(t, tasks, { ...silentLogger, warn });
+  await client.runs.result((await client.runs.submit('name', { processor: 'kept', arguments: {} })).id);
   await client.runs.submit('name', { processor: 'p', arguments: {} });
   t.match(await warned, /the arguments of "p" gives another value for atMs each time/);
 });
+
+for (const runIn of ['inline', 'thread', 'process']) {
+  t.test(`${runIn}: a run of a job or by name keeps its generated defaults`, async (t) => {
+    const app = `kept-${runIn}`;
+    const file = join(temporaryFolder(t), 'task.mjs');
+    const source = `
+      import { z } from '${import.meta.resolve('zod')}';
+      import { task } from '${new URL('../../src/worker/worker.js', import.meta.url)}';
+      const id = z.string().default(() => crypto.randomUUID());
+      const schema = z.object({ id, at: z.date().default(() => new Date()), items: z.array(z.object({ id })) });
+      const common = { app: '${app}', runIn: '${runIn}', file: import.meta.url, slots: 1, retry: { attemptsMax: 2, delaysMs: [1] } };
+      const text = (args) => [args.id, args.at.getTime(), ...args.items.map((item) => item.id)].join(' ');
+      export const flow = task({
+        ...common, name: 'flow', schema: schema.refine(async () => true),
+        async run(args, { step, attempt }) {
+          const first = await step('first', () => text(args));
+          if (attempt === 1) throw new Error('again');
+          return [first, text(args)];
+        },
+      });
+      export const plain = task({ ...common, name: 'plain', schema, run(args) { throw new Error(text(args)); } });`;
+    writeFileSync(file, source);
+    await startWorker(t, Object.values(await import(pathToFileURL(file).href)));
+    const args = { items: [{}, { id: 'own' }] };
+    await client.jobs.put(app, 'job', { processor: 'flow', arguments: args });
+    const byName = () => client.runs.submit(app, { processor: 'flow', arguments: args });
+    const ofJob = () => client.jobs.run(app, 'job');
+    const seen = new Set<string>();
+    for (const start of [byName, ofJob, ofJob]) {
+      const { id } = await start();
+      const [first, last] = (await client.runs.result(id)).value as [string, string];
+      t.equal(last, first);
+      seen.add(first);
+    }
+    t.equal(seen.size, 3, 'each run has its own');
+
+    const textOf = async ({ id }: { id: string }) => (await client.runs.result(id)).error.match(/\S+ \d+ \S+ own/)![0];
+    const dead = await client.runs.submit(app, { processor: 'plain', arguments: args });
+    const text = await textOf(dead);
+    t.match((await client.runs.timeline(dead.id)).attempts[0]!.error, text, 'in each attempt');
+    const replay = await client.dead.replay(dead.id);
+    t.equal(await textOf(replay), text, 'in a replay');
+    t.not(await textOf(await client.dead.replay(replay.id, { arguments: args })), text, 'not with new arguments');
+  });
+}
 
 for (const runIn of ['inline', 'thread']) {
   t.test(`${runIn}: a flow outlives its schemas, also in a replay, unless that has other arguments`, async (t) => {

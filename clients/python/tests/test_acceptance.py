@@ -1,9 +1,10 @@
 """Each execution of a flow converts its arguments and its signals again, and a validator may refuse them by then."""
 
 import asyncio
+import time
 import uuid
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from enum import Enum
 from typing import Annotated, Any
@@ -127,22 +128,85 @@ def test_a_signal_that_was_accepted_stays_so() -> None:
     assert run_processor(taskd.Worker("a").task(flow, signals={"slot": Slot}), signals=[Signal("slot", SLOT, after=1)])
 
 
-def test_a_generated_default_of_a_run_by_name_is_named(
+@dataclass
+class Line:
+    id: uuid.UUID = field(default_factory=uuid.uuid4)
+
+
+class Order(pydantic.BaseModel):
+    id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+    at: datetime = pydantic.Field(default_factory=lambda: datetime.now(UTC))
+    ns: int = pydantic.Field(default_factory=time.time_ns)
+    notes: list[str] = pydantic.Field(default_factory=list)
+    lines: list[Line]
+
+
+def test_a_run_of_a_job_or_by_name_keeps_its_generated_defaults(
     client: taskd.Client, worker: taskd.Worker, app: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    class Order(pydantic.BaseModel):
-        id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+    seen: dict[str, list[str]] = {}
+
+    def note(ctx: taskd.Context, order: Order) -> None:
+        seen.setdefault(ctx.run_id, []).append(f"{order.model_dump_json()} {order.model_fields_set}")
+        order.notes.append("changed")
+
+    @worker.task(attempts_max=2, delays=[0.01])
+    def flow(ctx: taskd.Context, order: Order) -> None:
+        note(ctx, order)
+        ctx.step("reserve", lambda _: None)
+        assert ctx.attempt == 2
+
+    @worker.task(attempts_max=2, delays=[0.01])
+    def plain(ctx: taskd.Context, order: Order) -> None:
+        note(ctx, order)
+        assert ctx.attempt == 2
+
+    @worker.task(attempts_max=2, delays=[0.01], batch=taskd.Batch(size=2, wait=0.01))
+    def batch(contexts: list[taskd.Context], orders: list[Order]) -> list[Exception | None]:
+        for ctx, order in zip(contexts, orders, strict=True):
+            note(ctx, order)
+        return [None if ctx.attempt == 2 else RuntimeError("again") for ctx in contexts]
+
+    order: dict[str, Any] = {"lines": [{}]}
+    client.put_job(app, "job", "flow", arguments={"order": order})
+    with worker:
+        run_ids = [client.submit(app, name, {"order": order}) for name in ("flow", "plain")]
+        run_ids += [client.submit(app, "batch", order), client.run_job(app, "job")]
+        for run_id in run_ids:
+            client.result(run_id, timeout=60)
+    assert [second for _, second in seen.values()] == [first for first, _ in seen.values()]
+    assert len({first for first, _ in seen.values()}) == len(run_ids)
+    assert not [each for each in caplog.messages if "is generated" in each]
+
+
+def test_a_child_by_name_keeps_its_generated_defaults_in_a_test() -> None:
+    worker, seen = taskd.Worker("a"), []
 
     @worker.task
-    def ship(ctx: taskd.Context, order: Order) -> None:
+    def child(ctx: taskd.Context, order: Order) -> None:
+        seen.append(order)
+        ctx.sleep("wait", 60)
+
+    @worker.task
+    def caller(ctx: taskd.Context) -> None:
+        ctx.call("call", "child", {"order": {"lines": [{}]}})
+
+    run_processor(caller, children={"child": child})
+    first, second = seen
+    assert second == first
+
+
+def test_a_generated_default_that_no_run_can_keep_is_named(
+    client: taskd.Client, worker: taskd.Worker, app: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    @worker.task
+    def ship(ctx: taskd.Context, lines: list[Line]) -> None:
         ctx.step("reserve", lambda _: None)
 
     with worker:
         for _ in range(2):
-            client.result(client.submit(app, "ship", {"order": {}}), timeout=60)
-    assert (
-        len([each for each in caplog.messages if "the default of order.id in the arguments is generated" in each]) == 1
-    )
+            client.result(client.submit(app, "ship", {"lines": [{}] * 1_000}), timeout=60)
+    assert len([each for each in caplog.messages if ".id in the arguments is generated" in each]) == 1
 
 
 def test_a_server_keeps_what_was_accepted(client: taskd.Client, worker: taskd.Worker) -> None:

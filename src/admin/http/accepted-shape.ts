@@ -1,11 +1,12 @@
 /** The field "accepted" in the requests of an HTTP worker. See `Accepted` in scheduler-records.proto. */
 import { z } from 'zod';
-import { stepsMax } from '../../model/steps.js';
+import { defaultsBytesMax, stepsMax } from '../../model/steps.js';
 import { namedObject } from './named-shapes.js';
 
 export interface AcceptedJson {
   readonly arguments?: boolean | undefined;
   readonly waits?: readonly string[] | null | undefined;
+  readonly defaults?: string | undefined;
 }
 
 export const accepted: z.ZodOptional<z.ZodType<AcceptedJson>> = namedObject('Accepted', {
@@ -15,6 +16,11 @@ export const accepted: z.ZodOptional<z.ZodType<AcceptedJson>> = namedObject('Acc
     .max(stepsMax)
     .nullish()
     .describe('The names in "steps" of the waits that have got such signals. These steps then have "isAccepted"'),
+  defaults: z
+    .string()
+    .refine((text) => Buffer.byteLength(text) <= defaultsBytesMax, `give at most ${defaultsBytesMax} bytes`)
+    .optional()
+    .describe('What your schema has added to the arguments, as any text of up to 16 KiB. Later executions get it back'),
 })
   .optional()
   .describe(

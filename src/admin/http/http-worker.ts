@@ -414,7 +414,11 @@ export class HttpWorker {
 
   /** See `HttpExecution.accept`. Ignores a run that has ended, or that can have no steps. */
   accept(token: number, accepted: AcceptedJson | undefined): void {
-    if (accepted !== undefined) this.#runs.get(token)?.execution?.accept(accepted);
+    const run = accepted && this.#runs.get(token);
+    if (!run) return;
+    run.execution?.accept(accepted);
+    if (accepted.defaults)
+      AttemptContext.attemptOf(run.context).flow.acceptance.add({ defaults: Buffer.from(accepted.defaults) });
   }
 
   /** See `RunReport.refused_step`. Call this before the run's report. Ignores a run that isn't cancelled. */

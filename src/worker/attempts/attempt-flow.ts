@@ -87,6 +87,8 @@ export class AttemptFlow {
       lateFailures: head?.lateFailures ?? 0,
       isNewAttempt: head?.isNewAttempt ?? false,
       hasAcceptedArguments: head?.hasAcceptedArguments ?? false,
+      // The bytes may point into a reused receive buffer.
+      defaults: head?.defaults?.length ? new Uint8Array(head.defaults) : undefined,
       wasSuspended: head?.seenEntries != null,
       checkedFrom: head?.checkedFrom ?? 0,
       underWay: head?.underWay ?? noHashes,

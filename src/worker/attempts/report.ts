@@ -232,6 +232,7 @@ function reportBytes(report: Report): number {
       ? 4 * (leftOff.underWay?.length ?? 0) + 3 * ((leftOff.step?.length ?? 0) + (leftOff.missing?.length ?? 0))
       : 0) +
     (report.result?.length ?? 0) +
+    (report.accepted?.defaults?.length ?? 0) +
     3 *
       (texts + (report.throttle?.length ?? 0) + (report.refusedStep?.length ?? 0) + (report.failedStep?.length ?? 0)) +
     10 *

@@ -66,6 +66,7 @@ export interface JournalStart extends CheckedPast {
   readonly lateFailures?: number;
   readonly isNewAttempt?: boolean;
   readonly hasAcceptedArguments?: boolean;
+  readonly defaults?: Uint8Array | undefined;
   /** A run that waits to pay for its first step is suspended without an entry. */
   readonly wasSuspended?: boolean;
 }

@@ -19,6 +19,8 @@ export interface StoredValue extends Omit<Arrival, 'value'> {
   /** Called if this execution is the first whose schema does that. */
   accept(): void;
   refusal(problem: string): Error;
+  /** Called if the schema has changed the value. May return a function that gives the input of later executions. */
+  changed?(changes: readonly Change[], output: unknown): (() => Promise<unknown>) | undefined;
 }
 
 /** Like `withParsed`. If the schema refuses a value that `wasAccepted`, `use` gets the value as it is stored. */
@@ -41,8 +43,11 @@ export function withReparsed<R>(
     const changes = changesBetween(input, result.value);
     if (changes.length === 0) {
       if (!stored.wasAccepted && places === undefined) stored.accept();
-    } else if (hasNewPlace(attempt, schema, changes))
-      warnIfVarying(attempt, schema, input, snapshotOf(result.value), stored);
+    } else {
+      const laterInput = stored.changed?.(changes, result.value) ?? (() => input);
+      if (hasNewPlace(attempt, schema, changes))
+        warnIfVarying(attempt, schema, laterInput, snapshotOf(result.value), stored);
+    }
     return use(result.value);
   });
 }
@@ -70,13 +75,13 @@ const secondParseMs = 5;
 function warnIfVarying(
   attempt: ParsingAttempt,
   schema: StandardSchema<unknown>,
-  input: unknown,
+  laterInput: () => unknown,
   output: unknown,
   { what }: StoredValue,
 ): void {
   const { clock } = attempt.stepHost!;
   const compare = async (): Promise<void> => {
-    const result = await checkedBy(schema, input);
+    const result = await checkedBy(schema, await laterInput());
     const changes = result.issues ? [] : changesBetween(output, result.value);
     if (changes.length > 0) attempt.warn(varyingText(what, attempt.processorName, changes), true);
   };

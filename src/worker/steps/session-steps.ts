@@ -629,10 +629,10 @@ function refusalOf(error: unknown, what: string): Refusal {
 }
 
 /** An upper estimate of a step's size in a request. */
-function bytesOf({ name, value, error, errorCopy, child, traceparent }: Step): number {
+function bytesOf({ name, value, error, errorCopy, child, traceparent, accepted }: Step): number {
   const texts = name!.length + (error?.length ?? 0) + (errorCopy?.length ?? 0) + (traceparent?.length ?? 0);
   const childBytes = child ? 1_024 + (child.policy ? 8_192 : 0) + (child.arguments?.length ?? 0) : 0;
-  return 232 + 3 * texts + (value?.length ?? 0) + childBytes;
+  return 232 + 3 * texts + (value?.length ?? 0) + (accepted?.defaults?.length ?? 0) + childBytes;
 }
 
 /** Copies the value, which points into a reused receive buffer. */

@@ -8,9 +8,11 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
+from ._defaults import Defaults
 from ._errors import InvalidRequest
 from ._lease import STORING, Lease, logger
 from ._model import Json
+from ._payloads import Payload
 from ._unvalidated import changed_place, unvalidated
 
 _CARRYING = STORING | {"starts", "suspensions", "reports"}
@@ -25,24 +27,38 @@ class Acceptance:
     _arguments: tuple[Any, Callable[[], Any]] | None = None
     """The converted arguments, and their conversion. They are compared at the first step, so other runs pay nothing."""
     _has_arguments = False
+    _defaults = ""
+    """The generated fields of the arguments, if they are not stored yet."""
 
     def __init__(self, lease: Lease) -> None:
         self._lease = lease
         self._waits: list[str] = []
 
-    def arguments[T](self, convert: Callable[[], T]) -> T:
+    def item[T](self, given: Payload, convert: Callable[[Payload], T], counterpart: Callable[[Payload, T], Any]) -> T:
+        """Like `arguments`, for a run in a batch."""
+        defaults = Defaults(given, self._lease.run.get("defaults", ""), convert, counterpart)
+        return self._noting(defaults, defaults.converted())
+
+    def _noting[T](self, defaults: Defaults[T], converted: T) -> T:
+        self._defaults = defaults.text if defaults.add_those_of(converted) else ""
+        return converted
+
+    def arguments[T](
+        self, given: Payload, convert: Callable[[Payload], T], counterpart: Callable[[Payload, T], Any]
+    ) -> T:
         """A later call replaces an earlier one, as when Django converts what its processor has got as plain JSON."""
         run, self._arguments, self._has_arguments = self._lease.run, None, False
+        defaults = Defaults(given, run.get("defaults", ""), convert, counterpart)
         if run.get("hasAcceptedArguments"):
-            return self._again(convert)
+            return self._noting(defaults, self._again(defaults.converted))
         try:
-            converted = convert()
+            converted = self._noting(defaults, defaults.converted())
         except InvalidRequest as refusal:
             if run.get("steps"):
                 refusal.args = (f"{refusal}. {_CANNOT_GO_ON}",)
             raise
-        self._arguments = converted, convert
-        if run["attempt"] > 1:  # A generated default has changed by now, also in a run without steps.
+        self._arguments = converted, defaults.converted
+        if run["attempt"] > 1:  # A generated value that isn't kept has changed by now, also in a run without steps.
             self._compare_arguments()
         return converted
 
@@ -60,11 +76,17 @@ class Acceptance:
             return {}
         self._compare_arguments()
         waits = self._waits[:]
-        accepted = ({"arguments": True} if self._has_arguments else {}) | ({"waits": waits} if waits else {})
+        accepted: Json = ({"arguments": True} if self._has_arguments else {}) | ({"waits": waits} if waits else {})
+        if self._defaults:
+            accepted["defaults"] = self._defaults
         if operation != "starts":
-            self._has_arguments = False
+            self._has_arguments, self._defaults = False, ""
             del self._waits[: len(waits)]
         return {"accepted": accepted} if accepted else {}
+
+    def fields_without_steps(self) -> Json:
+        """Like `fields`, for the failure of a run that is no flow."""
+        return {"accepted": {"defaults": self._defaults}} if self._defaults else {}
 
     def _compare_arguments(self) -> None:
         if (arguments := self._arguments) is not None:

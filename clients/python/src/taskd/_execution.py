@@ -35,7 +35,7 @@ from ._model import Json, milliseconds
 from ._output import emitter_of
 from ._packing import pack
 from ._payloads import Payload
-from ._processor import Processor
+from ._processor import Bound, Processor
 from ._restart import RETURN_RESTART, Restart
 from ._threads import Job
 from ._throttle import Throttle, scope_of
@@ -287,7 +287,7 @@ class Call:
 
     def __call__(self) -> Any:
         [context] = self.contexts
-        args, kwargs = self.journals[0].acceptance.arguments(lambda: self._bind(self.lease))
+        args, kwargs = self._bind(self.lease, self.journals[0].acceptance.arguments)
         return self.processor.function(context, *args, **kwargs)
 
     @property
@@ -324,9 +324,10 @@ class Call:
                 body |= self._raised[lease].fields()  # Only the time that is left.
         return endings
 
-    def _bind(self, lease: Lease) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    def _bind(self, lease: Lease, accept: Callable[..., Bound]) -> Bound:
+        processor = self.processor
         try:
-            return self.processor.bind(Payload.of(lease.run, "arguments"))
+            return accept(Payload.of(lease.run, "arguments"), processor.bind, processor._signature.counterpart)
         except InvalidRequest as error:
             mark_refusal(error)
             raise
@@ -344,11 +345,11 @@ class _BatchCall(Call):
 
     def __call__(self) -> Any:
         contexts, items = [], []
-        for lease, context in zip(self._leases, self.contexts, strict=True):
+        for lease, journal, context in zip(self._leases, self.journals, self.contexts, strict=True):
             try:
                 if lease.stopping.is_set():
                     raise Interrupted(lease.why)
-                [item], _ = self._bind(lease)
+                [item], _ = self._bind(lease, journal.acceptance.item)
                 items.append(item)
                 contexts.append(context)
             except (Exception, Interrupted) as error:
@@ -423,6 +424,8 @@ def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
         body |= journal.spans.fields("reports") | journal.failure_fields(outcome[1] if outcome else None)
         if lease.run.get("steps") or lease.has_stored:
             body |= journal.acceptance.fields("reports")
+        else:
+            body |= journal.acceptance.fields_without_steps()
     else:
         body |= journal.success_fields()
     return "reports", body

@@ -59,9 +59,9 @@ def carried(
     if completes and has_dicts:
         with contextlib.suppress(Exception):  # A generated value need not pass the validators.
             again = tried(payload)[1]
-            if (full := _completed(value, arrived, again, arrived)) is not value:
+            if (full := completed(value, arrived, again, arrived)) is not value:
                 kept = tried(pack(full, field, purpose))[1]
-                full = pack(_completed(value, arrived, again, kept), field, purpose)
+                full = pack(completed(value, arrived, again, kept), field, purpose)
                 payload, (converted, arrived) = full, tried(full)
     if omits_unset and "'unset'" in repr(payload.types):
         short = payload.without_unset()
@@ -87,11 +87,11 @@ def _records_in(sent: Any, arrived: Any, path: str, is_inside: bool) -> Iterator
         yield path, sent, arrived, is_inside
     if not is_model(sent):
         form = "{}.{}" if is_record(sent) else "{}[{!r}]"
-        for key, each, got in _members(sent, arrived):
+        for key, each, got in members(sent, arrived):
             yield from _records_in(each, got, form.format(path, key), is_inside or is_model(arrived))
 
 
-def _members(sent: Any, arrived: Any) -> Iterator[tuple[Any, Any, Any]]:
+def members(sent: Any, arrived: Any) -> Iterator[tuple[Any, Any, Any]]:
     """Yields the key of each member that may contain records, the member, and what it has become."""
     if is_wrapper(arrived):
         arrived = arrived.root
@@ -106,23 +106,23 @@ def _members(sent: Any, arrived: Any) -> Iterator[tuple[Any, Any, Any]]:
             pairs = zip(sent, sent.values(), arrived.values(), strict=True)
     elif is_record(arrived) and (isinstance(sent, dict) or is_record(sent)):
         given, fields = sent if isinstance(sent, dict) else values_of(sent), fields_of(arrived)
-        keys = ((_key_in(given, name, fields.get(name)), each) for name, each in values_of(arrived).items())
+        keys = ((key_in(given, name, fields.get(name)), each) for name, each in values_of(arrived).items())
         pairs = ((key, given[key], each) for key, each in keys if key is not None)
     return (each for each in pairs if type(each[1]) not in SCALARS)
 
 
-def _key_in(given: dict[Any, Any], name: str, field: Any) -> str | None:
+def key_in(given: dict[Any, Any], name: str, field: Any) -> str | None:
     return next((each for each in (*read_keys(name, field), name) if each in given), None)
 
 
-def _completed(sent: Any, first: Any, second: Any, kept: Any) -> Any:
+def completed(sent: Any, first: Any, second: Any, kept: Any) -> Any:
     """Adds the generated fields of `first` that `kept` has too. `second` is the result of another conversion."""
     if not isinstance(sent, (dict, *SEQUENCES)):
         return sent
     added = {}
-    members = zip(_members(sent, first), _members(sent, second), _members(sent, kept), strict=True)
-    for (key, each, one), (*_, two), (*_, three) in members:
-        if (member := _completed(each, one, two, three)) is not each:
+    triples = zip(members(sent, first), members(sent, second), members(sent, kept), strict=True)
+    for (key, each, one), (*_, two), (*_, three) in triples:
+        if (member := completed(each, one, two, three)) is not each:
             added[key] = member
     if not isinstance(sent, dict):
         items = [added.get(index, each) for index, each in enumerate(sent)]
@@ -130,7 +130,7 @@ def _completed(sent: Any, first: Any, second: Any, kept: Any) -> Any:
     if is_record(first) and not is_wrapper(first):
         fields, seconds, thirds = fields_of(first), values_of(second), values_of(kept)
         for name, value in values_of(first).items():
-            if name not in fields or _key_in(sent, name, fields[name]) or not is_same(value, thirds[name]):
+            if name not in fields or key_in(sent, name, fields[name]) or not is_same(value, thirds[name]):
                 continue
             is_made = has_factory(fields[name]) and name not in getattr(first, "model_fields_set", ())
             if not is_default(value, fields[name]) if is_made else not is_same(value, seconds[name]):

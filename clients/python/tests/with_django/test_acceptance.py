@@ -1,5 +1,6 @@
 """A Django task that uses steps converts its arguments in each execution."""
 
+import uuid
 from datetime import UTC, datetime
 from typing import Any
 
@@ -30,3 +31,20 @@ def test_a_flow_goes_on_after_its_validator_has_begun_to_fail() -> None:
     with override_settings(TASKS={"default": {"BACKEND": "taskd.django.backends.ImmediateBackend"}}):
         result = task(takes_context=True)(remind).enqueue(Reminder(at=datetime(2030, 1, 1, tzinfo=UTC)))
         assert result.return_value == 2030
+
+
+class Order(pydantic.BaseModel):
+    id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+
+
+def ship(context: Any, first: Order, second: Order) -> bool:
+    ids = [str(first.id), str(second.id)]
+    stored = context.taskd.step("ids", lambda _: ids)
+    context.taskd.sleep("wait", 60)
+    return bool(stored == ids)
+
+
+def test_a_flow_keeps_its_generated_defaults() -> None:
+    with override_settings(TASKS={"default": {"BACKEND": "taskd.django.backends.ImmediateBackend"}}):
+        empty: Any = {}
+        assert task(takes_context=True)(ship).enqueue(empty, second=empty).return_value is True

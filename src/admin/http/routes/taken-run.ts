@@ -88,6 +88,7 @@ const shape = namedObject('TakenRun', {
     .describe(
       'An execution has named these arguments in "accepted". If the schema refuses them now, go on with them all the same',
     ),
+  defaults: z.string().optional().describe('The latest "accepted.defaults" for these arguments'),
   idempotencyBase: z
     .string()
     .optional()
@@ -178,6 +179,7 @@ export function takenJson({
     ...(isAhead && { beginWithinMs }),
     ...definedFields({ batch, after: afterJson(context) }),
     ...budgetsJson(context),
+    ...(flow.start.defaults && { defaults: Buffer.from(flow.start.defaults).toString() }),
     ...(stored && {
       steps: stored.steps.map(storedStepJson),
       entries: stored.entries,

@@ -7,7 +7,7 @@
 import { digestTextLength } from '../../../base/digest.js';
 import { errorCopyLengthMax, nameLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
 import { traceparentLength } from '../../../base/traceparent.js';
-import { leftArtifactsMax, stepNameLengthMax, stepsMax } from '../../../model/steps.js';
+import { defaultsBytesMax, leftArtifactsMax, stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import {
   clear,
   FieldReader,
@@ -387,7 +387,7 @@ export class HotWriter {
       leftOff: leftOff == null ? null : limitedLeftOff(leftOff),
       refusesArguments: report.refusesArguments || null,
       progress: progress ?? null,
-      accepted: accepted == null ? null : { ...accepted, waits: accepted.waits?.slice(0, stepsMax) ?? null },
+      accepted: accepted == null ? null : limitedAccepted(accepted),
       leftArtifacts:
         leftArtifacts?.slice(0, leftArtifactsMax).map((digest) => digest.slice(0, digestTextLength)) ?? null,
       signalsRead:
@@ -413,4 +413,9 @@ export function tryDecode<T>(codec: { decode(value: Uint8Array): T }, value: Uin
   } catch {
     return undefined;
   }
+}
+
+function limitedAccepted({ waits, defaults, ...rest }: taskd.Accepted.$Properties): taskd.Accepted.$Properties {
+  const fits = defaults != null && defaults.length <= defaultsBytesMax;
+  return { ...rest, waits: waits?.slice(0, stepsMax) ?? null, defaults: fits ? defaults : null };
 }

@@ -270,7 +270,7 @@ export class SessionStream {
       const { job, processor, traceparent, argumentsArtifact } = dispatch;
       bytes += dispatchBytes + (dispatch.arguments?.length ?? 0) + 3 * ((job?.length ?? 0) + (processor?.length ?? 0));
       bytes += (traceparent?.length ?? 0) + (argumentsArtifact?.length ?? 0) + 3 * (dispatch.externalId?.length ?? 0);
-      bytes += dispatch.trailer?.length ?? 0;
+      bytes += (dispatch.trailer?.length ?? 0) + (dispatch.journal?.defaults?.length ?? 0);
       if (dispatch.links != null) bytes += linksBytes(dispatch.links);
       if (count > 0 && (bytes > pushBytesMax || count >= pushCountMax)) break;
       count++;

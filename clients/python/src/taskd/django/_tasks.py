@@ -74,13 +74,16 @@ def call(ctx: Context | AsyncContext, result: TaskResult, arguments: Payload) ->
     """Calls the task's function with arguments of their annotated types, and with the context if it takes one."""
     task = result.task
 
-    def convert() -> tuple[list[Any], Json]:
-        parts = arguments.members("arguments") if arguments.json else {}
+    def convert(given: Payload) -> tuple[list[Any], Json]:
+        parts = given.members("arguments") if given.json else {}
         args, kwargs = (parts[name].members(name) if name in parts else {} for name in ("args", "kwargs"))
         return _for_each(task, list(args.values()), kwargs, functools.partial(_converted, task))
 
+    def counterpart(given: Payload, converted: tuple[list[Any], Json]) -> Json:
+        return (given.json or {}) | {"args": converted[0], "kwargs": converted[1]}
+
     try:
-        args, kwargs = ctx._journal.acceptance.arguments(convert)
+        args, kwargs = ctx._journal.acceptance.arguments(arguments, convert, counterpart)
     except (TypeError, InvalidRequest) as error:
         mark_refusal(error)
         raise

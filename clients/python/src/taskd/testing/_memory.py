@@ -79,6 +79,7 @@ class MemoryRun:
         self._fields["idempotencyBase"] = str(uuid.uuid4())
         self._fields["stableId"] = str(uuid.uuid4())
         self._fields.pop("hasAcceptedArguments", None)
+        self._fields.pop("defaults", None)
         self._deadline_ms = self._now_ms + self._finish_within_ms
         self._marks = MemoryMarks()
         self._steps: dict[str, Json] = {}
@@ -139,6 +140,8 @@ class MemoryRun:
         accepted = body.pop("accepted", {})
         if accepted.get("arguments"):
             self._fields["hasAcceptedArguments"] = True
+        if "defaults" in accepted:
+            self._fields["defaults"] = accepted["defaults"]
         for name in accepted.get("waits", ()):
             self._steps[name]["isAccepted"] = True
 

@@ -69,7 +69,16 @@ export function journalHeadOf(
   row: number,
   journal: ReadonlyJournal | undefined,
 ): taskd.JournalHead.$Properties | undefined {
-  return journal?.head(state.runs.compensates(row), state.runs.argumentsAt(row), keepsEarlierRules(state, row));
+  if (journal === undefined) return undefined;
+  const { runs } = state;
+  const head = journal.head(runs.compensates(row), runs.argumentsAt(row), keepsEarlierRules(state, row));
+  if (journal.defaults?.mark === argumentsMark(state, row)) head.defaults = journal.defaults.bytes;
+  return head;
+}
+
+/** Changes with the run's arguments. A replay that keeps them has the same number, even if there are none. */
+export function argumentsMark({ runs }: Tables<'runs'>, row: number): number {
+  return runs.arguments.get(row) === 0 ? 0 : runs.argumentsAt(row);
 }
 
 /** `entries` begin at the index `from`. The taken signals are in the order of their entries, and most reads are of the last ones. */

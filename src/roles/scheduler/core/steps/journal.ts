@@ -204,6 +204,8 @@ export class Journal {
   stable: { readonly run: number; readonly ms: number } | undefined;
   /** The offset of the arguments that were `Accepted`. A replay or a change of the job may give the run others. */
   acceptedAt: number | null = null;
+  /** See `Accepted.defaults`. They hold while the run's `argumentsMark` is `mark`. */
+  defaults: { readonly bytes: Uint8Array; readonly mark: number } | undefined;
   /** See `Accepted.waits`. Undefined if there are none. */
   acceptedWaits: Set<number> | undefined;
   /** The fields of all entries, one entry after the other. */
@@ -249,7 +251,8 @@ export class Journal {
       32 * this.length +
       256 * (named + (this.marks?.size ?? 0) + (this.leftCalls?.length ?? 0)) +
       32 * ((this.acceptedWaits?.size ?? 0) + (this.lateFrom?.size ?? 0)) +
-      8 * (this.underWay?.length ?? 0)
+      8 * (this.underWay?.length ?? 0) +
+      (this.defaults?.bytes.length ?? 0)
     );
   }
 

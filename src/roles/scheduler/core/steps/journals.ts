@@ -34,8 +34,8 @@ export interface Loan {
 }
 
 /**
- * The journals of a shard's runs. A run has one only if it has stored a step, has got a signal, or is a replay or a child.
- * Those of waiting runs and dead letters are packed: see packed-rows.ts, also for the rules of changing one.
+ * The journals of a shard's runs. A run has one only if it has stored a step, has got a signal, keeps defaults, or is a
+ * replay or a child. Those of waiting runs and dead letters are packed: see packed-rows.ts, also for the rules of changing one.
  */
 export class Journals {
   readonly #byRow = new PackedRows<Journal, ReadonlyJournal>({
@@ -213,7 +213,8 @@ export class Journals {
   retire(row: number): void {
     const journal = this.of(row);
     if (journal === undefined || this.awaitsReplay(row)) return;
-    const size = 1 + journal.length + (journal.inbox?.length ?? 0) + Math.floor(journal.bytes / 1_024);
+    const bytes = journal.bytes + (journal.defaults?.bytes.length ?? 0);
+    const size = 1 + journal.length + (journal.inbox?.length ?? 0) + Math.floor(bytes / 1_024);
     this.#retired.set(row, size);
     this.#retiredSize += size;
     if (this.#retiredSize <= retiredSizeMax) return;

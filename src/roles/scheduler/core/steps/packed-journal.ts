@@ -283,6 +283,8 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     stableRun: journal.stable?.run ?? null,
     stableMs: journal.stable?.ms ?? null,
     acceptedAt: journal.acceptedAt,
+    defaults: journal.defaults?.bytes ?? null,
+    defaultsFor: journal.defaults?.mark ?? null,
     acceptedWaits: journal.acceptedWaits === undefined ? null : [...journal.acceptedWaits],
     renewedCalls:
       journal.renewedCalls === undefined
@@ -349,6 +351,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   if (saved.stored.length > 0) journal.stored = saved.stored;
   if (saved.acceptedWaits.length > 0) journal.acceptedWaits = new Set(saved.acceptedWaits);
   journal.acceptedAt = saved.acceptedAt ?? null;
+  if (saved.defaults.length > 0) journal.defaults = { bytes: new Uint8Array(saved.defaults), mark: saved.defaultsFor };
   journal.originRun = saved.originRun;
   journal.isSuspended = saved.isSuspended;
   journal.isResumed = saved.isResumed;

@@ -17,17 +17,19 @@ import {
   replayRulesDeploys,
   replayRulesLibraries,
   replayRulesMailbox,
+  replayRulesOutcomes,
   replayRulesStopping,
   replayRulesTogether,
   replayRulesUndo,
 } from '../../../../model/replay-rules.js';
-import { stepNameLengthMax } from '../../../../model/steps.js';
+import { defaultsBytesMax, stepNameLengthMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { stopsMax } from '../runs/retry-policy.js';
 import type { RunWaiting } from '../runs/run-waiting.js';
 import type { Tables } from '../shard-state.js';
 import { noteChildEnd } from '../stops/child-work.js';
 import type { Entry, Journal, Signal, Wait } from './journal.js';
+import { argumentsMark } from './journal-view.js';
 import { countLateFailure, cutLateDelay, forgetLateFailures } from './late-failures.js';
 import { SmallMap } from './small-map.js';
 import { opensWait, stepRefusal, usageOf } from './step-rules.js';
@@ -132,8 +134,11 @@ export class StepMachine {
   }
 
   /** Call this for a step or a report of the run's lease. */
-  accept(row: number, { hasArguments, waits }: taskd.Accepted): void {
+  accept(row: number, { hasArguments, waits, defaults }: taskd.Accepted): void {
     const { runs, journals, rules } = this.#state;
+    const keepsDefaults = defaults.length > 0 && defaults.length <= defaultsBytesMax && rules >= replayRulesOutcomes;
+    if (keepsDefaults && !runs.isErased(row))
+      journals.ensure(row).defaults = { bytes: new Uint8Array(defaults), mark: argumentsMark(this.#state, row) };
     const journal = rules < replayRulesDeclarations ? undefined : journals.edit(row);
     if (journal === undefined) return;
     if (hasArguments) journal.acceptedAt = runs.argumentsAt(row);

@@ -1,6 +1,7 @@
 import {
   replayRulesDeclarations,
   replayRulesFloor,
+  replayRulesOutcomes,
   replayRulesResumptions,
 } from '../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../src/model/steps.js';
@@ -54,6 +55,18 @@ t.test('accepted arguments outlast a replay from the first step, but older rules
     h.die(h.dispatch());
     h.replay(first.run, step);
     t.equal(h.dispatch().journal!.hasAcceptedArguments, rules === replayRulesDeclarations || undefined);
+  }
+});
+
+t.test('defaults outlast a replay of a run without steps or arguments, but older rules ignore them', async (t) => {
+  const defaults = Buffer.from('[[["id"],1]]');
+  for (const rules of [replayRulesOutcomes, replayRulesOutcomes - 1]) {
+    const h = new TwinShard({}, rules);
+    const first = h.start();
+    h.end(first, OUTCOME_FAILED, { nonRetryable: true, accepted: { defaults } });
+    h.replay(first.run);
+    const kept = h.dispatch().journal!.defaults;
+    t.same(kept && Buffer.from(kept), rules === replayRulesOutcomes ? defaults : undefined);
   }
 });
 
