@@ -61,7 +61,6 @@ export class AttemptFlow {
   readonly #attempt: AttemptOfFlow;
   #link: JournalLink | undefined;
   #isCancelFinal = false;
-  #hasRefusal = false;
   /** See `endWith`. */
   #ending: Error | undefined;
   #endCall: ((error: Error) => void) | undefined;
@@ -269,16 +268,10 @@ export class AttemptFlow {
     (this.#warned ??= new Set()).add(subject);
   }
 
-  /** A step or call that the processor has asked for after a failure gets the cancel. A later refusal says more. */
-  noteCancelAfterFailure(name: string): void {
-    if (isStrict(this.start)) this.refusedStep ??= name;
-  }
-
   /** The processor has asked for something cancellable after it has got the cancel. */
   noteRefusal(kind: string, name: string, isRepeated = false): void {
     if (!isStrict(this.start) || (kind !== 'step' && kind !== 'call')) return;
-    if (!this.#hasRefusal) this.refusedStep = name;
-    this.#hasRefusal = true;
+    this.refusedStep ??= name;
     const cause = this.start.isUndoing ? 'the run is undoing its steps' : 'the run is cancelled';
     const text = `${kind} "${name}" has not begun, because ${cause}: if it undoes work, give it cancellable: false`;
     this.warnOnce('refusal', isRepeated ? undefined : text);

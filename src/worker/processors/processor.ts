@@ -204,8 +204,7 @@ export type Related = RunLinks & Pick<TaskContext, 'after'>;
  * These rules hold for a flow that undoes its work in a `catch`, and has begun no step with an `undo`:
  * - A cancelled run that has stored a step _compensates_: it is CANCELLING, and what it awaits throws `AttemptStopped`.
  *   So does each later step, call, wait and `restart`. Give each step or call that undoes work `cancellable: false`.
- * - If a step or call is refused after that, or gets the cancel after the code has caught the failure of another one, the
- *   run gets `isUndoIncomplete`, and its `error` names that step.
+ * - If a step or call is refused after that, the run gets `isUndoIncomplete`, and its `error` names that step.
  * - First, taskd waits up to an hour for the steps that execute, 10 s for code outside steps, and until the cancelled
  *   children have ended. It doesn't wait for an attempt that has timed out or lost its worker.
  * - A step or child that still succeeds gives its result. A step that fails throws `AttemptStopped`, with its own error

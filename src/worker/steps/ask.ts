@@ -68,8 +68,6 @@ export class Ask {
   declare storedSignals?: readonly string[] | undefined;
   declare isNote?: true;
   declare isTime?: true;
-  /** The processor has made this request after it has got a failure, so it may be in a `catch`. */
-  declare followsFailure?: true;
   /** It has `catchUp`, or is a note. See model/past-check.ts. */
   declare isAside?: true;
   /** Only for a call of a task: the classes that the task lists. */
@@ -146,7 +144,6 @@ export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
     beginThrottle(thrown: unknown): EarlyThrottle | undefined;
     warnOnce(subject: string, text: string): void;
     noteRefusal(kind: string, name: string, isRepeated?: boolean): void;
-    noteCancelAfterFailure(name: string): void;
     endWith(error: Error): void;
   };
   emit(value: unknown, from: StepTry): Promise<void>;

@@ -71,8 +71,6 @@ export class Asks implements AskOwner {
   /** The requests that came before the journal was read. */
   #early: (() => void)[] = [];
   #hands = 0;
-  /** True once the processor has got the failure of a step or a call. */
-  #hasFailure = false;
 
   constructor(shared: Shared, tries: StepTries, onAwaited: (ask: Ask) => void) {
     this.#shared = shared;
@@ -101,7 +99,6 @@ export class Asks implements AskOwner {
       this.#prepare(ask, given, options as StepOptions | undefined);
       if (catchUpOf(kind, ask.name, given, options) ?? this.#shared.attempt.flow.defaults.catchUp) ask.isAside = true;
       if (ask.find === undefined) checkUnusedName(this.#names, ask.name);
-      if (this.#hasFailure) ask.followsFailure = true;
       this.#accept(ask);
     } catch (error) {
       ask.reject(error);
@@ -271,7 +268,6 @@ export class Asks implements AskOwner {
           ? this.#tries.abortReason
           : errorOfOutcome(slot, outcome, ask.classes?.with(classes) ?? classes);
         this.classifier.handed(error, slot, ask.thrown);
-        this.#noteFailure(ask, slot);
         insteadOfCrash(error!, () => this.#shared.fail(error!));
         // `restart` throws a child's failure that no code handles.
         ask.reject(error instanceof AttemptStopped || ask.holdsRestart ? neverUnhandled(error!) : error);
@@ -280,12 +276,6 @@ export class Asks implements AskOwner {
       ask.reject(error);
     }
     return undefined;
-  }
-
-  #noteFailure({ kind, name, undo, followsFailure }: Ask, { hasFailed, isCancelled }: Slot<Ask>): void {
-    if (kind !== 'step' && kind !== 'call') return;
-    if (!isCancelled) this.#hasFailure ||= hasFailed;
-    else if (followsFailure && undo === undefined) this.#shared.attempt.flow.noteCancelAfterFailure(name);
   }
 
   #handSignal(ask: Ask, signal: Step): Promise<void> | undefined {

@@ -86,56 +86,6 @@ export const cancels: readonly Story[] = [
     events: [{ during: 'book', cancel: true }],
     expect: { state: 'CANCELLED', did: ['book'], isUndoIncomplete: false },
   },
-  ...[{}, { undo: {} }].flatMap((room): Story[] => {
-    const beside = 'undo' in room ? ', beside an undo' : '';
-    const failing = (undo: Code): Code => [{ step: 'room', ...room }, ...booking([{ step: 'ship', fails: 1 }], undo)];
-    const expect = { state: 'CANCELLED', isUndoIncomplete: true, left: ['refund'] } as const;
-    return [
-      {
-        name: `a refund after a failure is named if the cancel ends its tries${beside}`,
-        code: failing([{ step: 'refund', tries: 2, fails: 1 }]),
-        events: [{ waitingAt: 'refund', cancel: true }],
-        expect,
-      },
-      {
-        name: `a refund after a failure is named if it is the first to get the cancel${beside}`,
-        code: failing([{ step: 'mail' }, { step: 'refund' }]),
-        events: [{ during: 'mail', cancel: true }],
-        expect,
-      },
-    ];
-  }),
-  {
-    name: 'a refund after a failure is named if the cancel stops its child',
-    code: booking(
-      [{ step: 'ship', tries: 1, fails: 1 }],
-      [{ call: 'refund', child: [{ step: 'ask' }, { step: 'pay' }] }],
-    ),
-    events: [{ during: 'ask', cancel: true }],
-    expect: { state: 'CANCELLED', isUndoIncomplete: true, left: ['refund'] },
-  },
-  {
-    name: 'a refund after a failure is named rather than the step that has got the cancel',
-    code: [{ try: [{ step: 'mail', fails: 1 }], catch: [] }, ...booking([{ step: 'ship' }], [{ step: 'refund' }])],
-    events: [{ during: 'book', cancel: true }],
-    expect: { state: 'CANCELLED', isUndoIncomplete: true, left: ['refund'] },
-  },
-  {
-    name: 'a wait, a step with an undo, and a step from before are no refund after a failure',
-    code: [
-      {
-        all: [
-          { step: 'pack', tries: 2, fails: 1, error: 'RetryAfter' },
-          [
-            { try: [{ step: 'mail', fails: 1 }], catch: [] },
-            { all: [{ step: 'room', tries: 2, fails: 1, error: 'RetryAfter', undo: {} }, { waitFor: 'paid' }] },
-          ],
-        ],
-      },
-    ],
-    events: [{ waitingAt: 'paid', cancel: true }],
-    expect: { state: 'CANCELLED', isUndoIncomplete: false },
-  },
   {
     name: 'a cancel just before a restart is thrown by the restart',
     code: booking([{ step: 'charge' }, { restart: [{ step: 'next round' }] }]),

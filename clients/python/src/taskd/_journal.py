@@ -126,10 +126,6 @@ class Journal:
     _late: LateTries | None = None
     _refused: str | None = None
     """The first step or call without an undo that has not begun because of the cancel."""
-    _cancelled_after_failure: str | None = None
-    """The first such one that `follows_failure`, and has got the cancel itself."""
-    _has_failure = False
-    """Outside steps, the code has got the failure of a step or a call."""
     _latest: float = -1
     """The highest place among the outcomes that the code has got, except those that are aside."""
     _has_branched = False
@@ -243,9 +239,7 @@ class Journal:
             # What has an undo never begins after a cancel. A call that has begun may go on.
             if self._lease.run.get("isCancelled") and (kind == "step" or name not in self.turns.stored):
                 cancellable = True
-        ask = Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo, is_aside=catch_up or is_nested)
-        ask.follows_failure = self._has_failure
-        return ask
+        return Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo, is_aside=catch_up or is_nested)
 
     def _check_undo(self, name: str, undo: Undo) -> None:
         if self._is_in_step():
@@ -352,7 +346,6 @@ class Journal:
         if not isinstance(cause_of(error), Cancelled):
             self._caught.append((ask.entry, error, entries))
             self._failures[id(error)] = error, ask.entry
-            self._has_failure |= not ask.is_nested
 
     async def store(self, ask: Ask, tried: Try, fields: Json | Throttle) -> None:
         if self._has_ended and self.suspension.has_begun:
@@ -464,7 +457,7 @@ class Journal:
                 }
                 await self.turns.leave_run(ask)
             if self._lease.run.get("isCancelled"):
-                raise self._cancel(ask)
+                raise self._cancel()
             cause = f"this run has taken the signal {taken!r} where the code now waits for {', '.join(awaited)}"
             raise InvalidRequest(f"{cause}: keep the name in the list")
         return stored
@@ -555,8 +548,8 @@ class Journal:
 
     def success_fields(self) -> Json:
         """Returns the facts from which the server decides which signals are unread, and whether work is left."""
-        if refused := self._refused or self._cancelled_after_failure:
-            return {"refusedStep": refused}
+        if self._refused:
+            return {"refusedStep": self._refused}
         has_steps = self._trail or self._lease.run.get("steps")
         unread = self._signal_waits.unread(dict(self.turns.stored)) if has_steps else []
         return {"unreadWaits": list(map(self._name_of, unread))} if unread else {}
@@ -767,7 +760,7 @@ class Journal:
             if self._owes_cancel or not stored or is_run_cancel(stored):
                 cancel = next(filter(is_run_cancel, self.turns.stored.values()), {})
                 self._got(cancel.get("name", entry), cancel)
-                raise self._cancel(ask)
+                raise self._cancel()
         if entry in self._used:
             remedy = "steps and signals share their names, so choose another, or in a loop, put the item's id into it"
             raise InvalidRequest(f"the name {name!r} is used twice in this run: {remedy}")
@@ -922,7 +915,6 @@ class Journal:
                     error = StepFailed(stored["name"], stored["error"], stored.get("child"))
                     error.__cause__ = cause
                 self._failures[id(error)] = error, ask.entry
-                self._has_failure |= not ask.is_nested
                 if stored.get("index", -1) >= self._lease.run.get("entries", 0):
                     self._warn_if_ignored(ask, cause)
                 raise error
@@ -935,7 +927,7 @@ class Journal:
                 self._failures[id(error)] = error, ask.entry
                 raise error
             case "cancelled":
-                raise self._cancel(ask)
+                raise self._cancel()
         return stored
 
     def _warn_if_ignored(self, ask: Ask, error: Exception) -> None:
@@ -944,9 +936,7 @@ class Journal:
             cause = f'{ask.kind} "{ask.name}" has failed after the run was stopped ({_failure(error)["error"]})'
             self._lease.warn(f"{cause}: if it undoes work, declare that as the undo of the work's step")
 
-    def _cancel(self, ask: Ask) -> Cancelled:
-        if ask.follows_failure and self._is_refused(ask) and ask.kind in ("step", "call") and not ask.undo:
-            self._cancelled_after_failure = self._cancelled_after_failure or ask.name
+    def _cancel(self) -> Cancelled:
         self._owes_cancel = False
         self.branches.got_cancel()
         return Cancelled("the run was cancelled")
@@ -980,7 +970,7 @@ class Journal:
         if self._has_ended:
             self._check(ask.name)
         if self._is_finishing and ask.is_cancellable:
-            raise self._cancel(ask)
+            raise self._cancel()
         self._lease.is_repeating = False
         # A nested step is a part of the outer one, which could not end without it.
         is_part = ask.is_nested and not ask.is_throttled

@@ -56,8 +56,6 @@ class Ask:
     """The idempotency key of the try that the server has marked."""
     is_aside: bool = False
     """It may begin in the run's past: it has `catch_up`, or is nested, a status or a reply."""
-    follows_failure: bool = False
-    """The code has asked after it has got a failure, so it may be in an `except`."""
     is_throttled: bool = False
     entry: str = ""
     """Its name in the journal, once it has claimed one."""
