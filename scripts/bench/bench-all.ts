@@ -1,6 +1,6 @@
 /**
- * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about 45
- * minutes, and needs a machine that does nothing else. The page is written after each section. A section that fails
+ * Runs the benchmarks that compare taskd with other systems, and writes docs/internals/benchmarks.md. It takes about an
+ * hour, and needs a machine that does nothing else. The page is written after each section. A section that fails
  * keeps its earlier figures.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
