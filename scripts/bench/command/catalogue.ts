@@ -174,7 +174,7 @@ export const userLoads: Catalogue = {
 
 export const contributorBenchmarks: Catalogue = {
   all: {
-    summary: 'taskd beside its peers; takes 45 minutes, and writes docs/internals/benchmarks.md',
+    summary: 'taskd beside its peers; takes an hour, and writes docs/internals/benchmarks.md',
     needs: 'Linux',
     flags: {
       only: { value: text('REGEXP', 'a regular expression'), help: 'renews only the sections whose title matches' },
