@@ -163,9 +163,9 @@ export class Operator {
     );
     this.#liveRuns = (await Promise.all(lists)).flat();
     this.isSettled = this.#liveRuns.length + this.#started().length === 0;
-    // This scene draws its steps anew in each execution, so it may miss its stored ones for any time. No other may be held.
+    // This scene draws its steps anew in each execution, so it may not fit its run for any time. No other may be held.
     for (const { id, waitReason } of this.#liveRuns) {
-      if (waitReason?.code === 'mismatch' && String(waitReason['missing']).includes('changed code'))
+      if (waitReason?.code === 'mismatch' && `${waitReason['step']} ${waitReason['missing']}`.includes('changed code'))
         await client.runs.catchUp(id);
     }
   }
