@@ -22,7 +22,7 @@ import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { detachOfRun } from './detached-trailers.js';
 import type { FailureService } from './failure-service.js';
-import type { QueryService } from './query-service.js';
+import { answersQueries, type QueryService } from './query-service.js';
 import { wholeRunView } from './run-view.js';
 
 /** Limits the records that are in memory at once. Each run has up to two of 64 KiB. */
@@ -105,6 +105,8 @@ function answerFilter<A extends object>(
     const mayView = (id: number): boolean =>
       !skipped.has(id) && (peer.principal === undefined || mayViewApp(apps.nameOf(id), peer));
     const found = await answer({ shard: driver.shard, filter, appId, mayView });
+    // A former owner can't tell whether the history has the runs that it has forgotten.
+    if (!answersQueries(driver)) throw driver.notOwner();
     // Neither the shard nor the history would find such a run.
     if (needsHistory(filter) && driver.isHistoryBehind()) {
       const problem = `some ended runs of shard ${driver.shard} are not in the history yet`;
