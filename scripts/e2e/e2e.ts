@@ -7,6 +7,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { python, withDependencies } from '../cache/python.js';
 
 interface Script {
   readonly file: string;
@@ -14,6 +15,8 @@ interface Script {
   readonly needs?: readonly string[];
   /** The command inside which the script runs. */
   readonly inside?: string;
+  /** Installs what the script needs, before it loses the network. */
+  install?(): Promise<unknown>;
 }
 
 const cannotBegin = 2;
@@ -52,7 +55,7 @@ const scripts = new Map<string, Script>([
   ['split', { file: 'split/e2e-split.js' }],
   ['toolchains', { file: 'toolchains/e2e-toolchains.js' }],
   ['undo', { file: 'undo/e2e-undo.js' }],
-  ['upgrade', { file: 'replicas/e2e-upgrade.js', ...onHosts }],
+  ['upgrade', { file: 'replicas/e2e-upgrade.js', ...onHosts, install: () => withDependencies(python, []) }],
   [
     'windows',
     {
@@ -75,6 +78,7 @@ async function run(name: string, args: readonly string[]): Promise<number> {
     return refuse(`there is no script "${name}": give one of ${[...scripts.keys()].join(', ')}`);
   const failing = script.needs?.find((command) => !succeeds(command));
   if (failing !== undefined) return refuse(`${name} needs a machine on which "${failing}" works`);
+  await script.install?.();
   const file = join(import.meta.dirname, script.file);
   const [program, ...rest] = [...(script.inside?.split(' ') ?? []), process.execPath, file, ...args];
   const [code] = await once(spawn(program!, rest, { stdio: 'inherit' }), 'exit');
