@@ -62,15 +62,15 @@ export class RunLookup {
   }
 
   /** Returns the run without its artifacts. */
-  async find(deadline: Deadline): Promise<Run> {
+  async find(deadline: Deadline, options?: Pick<taskd.GetRunRequest, 'withoutValues'>): Promise<Run> {
     let found: Run;
     try {
       found = await this.orFromHistory(
-        this.#sources.schedulers.ask(this.shard, getRun, this.fields, deadline),
+        this.#sources.schedulers.ask(this.shard, getRun, Object.assign(this.fields, options), deadline),
         deadline,
       );
     } catch (error) {
-      if (await this.triesOtherRange(error)) return this.find(deadline);
+      if (await this.triesOtherRange(error)) return this.find(deadline, options);
       throw error;
     }
     if (await this.isOtherRun(found, deadline)) throw dataReplaced();

@@ -546,7 +546,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const { shard, run } = parseRunId(id);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
-      const { app: appName, state } = await needing('submit', this.find(id, deadline));
+      // Reads of a busy log can take seconds, in which the run might start.
+      const finding = new RunLookup(this.#sources, id).find(deadline, { withoutValues: true });
+      const { app: appName, state } = await needing('submit', finding);
       if (finalStates.has(state)) {
         const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);

@@ -128,7 +128,8 @@ export class QueryService {
       }
       this.checkMayView(run.appId, call.peer);
       const app = this.#apps.nameOf(run.appId);
-      const read = (offset: number): Promise<StoredRecord | undefined> => driver.records.undamagedAt(offset);
+      const read = (offset: number): Promise<StoredRecord | undefined> =>
+        request.withoutValues ? Promise.resolve(undefined) : driver.records.undamagedAt(offset);
       Promise.all([
         wholeRunView(driver.shard, app, run, read),
         run.statusAt === undefined ? undefined : read(run.statusAt),
