@@ -546,9 +546,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const { shard, run } = parseRunId(id);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
-      // Reads of a busy log can take seconds, in which the run might start.
-      const finding = new RunLookup(this.#sources, id).find(deadline, { withoutValues: true });
-      const { app: appName, state } = await needing('submit', finding);
+      const { app: appName, state } = await needing('submit', this.#findWithoutValues(id, deadline));
       if (finalStates.has(state)) {
         const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);
@@ -586,7 +584,14 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /** See phased-change.ts. @internal */
   changeInPhase(action: PhasedAction, run: PhasedRun): Promise<unknown> {
-    return changeInPhase(this.#sources, this.#log, action, run, (deadline) => this.find(run.id, deadline));
+    return changeInPhase(this.#sources, this.#log, action, run, (deadline) =>
+      this.#findWithoutValues(run.id, deadline),
+    );
+  }
+
+  /** For a change that must be stored soon. Reading the values from a busy log can take seconds, in which the run may start. */
+  #findWithoutValues(id: string, deadline: Deadline): Promise<Run> {
+    return new RunLookup(this.#sources, id).find(deadline, { withoutValues: true });
   }
 
   /** Drops the arguments that this client keeps of its submissions. @internal */
