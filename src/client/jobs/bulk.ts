@@ -218,7 +218,7 @@ export class Bulk {
     const unprepared = new Set<string>();
     const onlyDeadLetters = isForDead || filter.onlyDeadLetters === true;
     const query = { ...filter, onlyDeadLetters, ...(action === 'retry' && { onlyRetrying: true }) };
-    const pages = this.#runs.matching(query, unprepared);
+    const pages = this.#runs.matching(action === 'erase' ? { ...query, isForErasure: true } : query, unprepared);
     const after = newerThan === undefined ? undefined : parseSearchCursor(newerThan);
     const found: Selected[] = [];
     let lastDiedMs = 0;

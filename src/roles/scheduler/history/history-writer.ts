@@ -99,6 +99,7 @@ export class HistoryWriter {
     for (const former of this.#queues.keys()) if (former.shard === driver.shard) this.#queues.delete(former);
     driver.onDispatched = () => this.#dispatched(driver);
     driver.isHistoryBehind = () => this.#isBehind(driver);
+    driver.historyLacksRuns = () => this.#lacksRuns(driver);
   }
 
   /** Stops without writing the remaining runs. Each shard's next owner writes them. */
@@ -138,6 +139,10 @@ export class HistoryWriter {
   /** See `ShardDriver.isHistoryBehind`. A low disk takes no history, so waiting for it would never end. */
   #isBehind(driver: ShardDriver): boolean {
     if (driver.state !== 'active' || this.#drivers.some(({ log }) => log.pressure?.wasLow)) return false;
+    return this.#lacksRuns(driver);
+  }
+
+  #lacksRuns(driver: ShardDriver): boolean {
     return isAfter(driver.core.unwritten.evicted, this.#queues.get(driver)?.written ?? beforeAll);
   }
 

@@ -108,9 +108,12 @@ function answerFilter<A extends object>(
     // A former owner can't tell whether the history has the runs that it has forgotten.
     if (!answersQueries(driver)) throw driver.notOwner();
     // Neither the shard nor the history would find such a run.
-    if (needsHistory(filter) && driver.isHistoryBehind()) {
+    if (needsHistory(filter) && (filter.isForErasure ? driver.historyLacksRuns() : driver.isHistoryBehind())) {
       const problem = `some ended runs of shard ${driver.shard} are not in the history yet`;
-      throw notReady(`${problem}: try again, and check the server's log if this lasts`, 250);
+      throw notReady(
+        `${problem}: try again; if this lasts, check the server's log, and free some space on a low disk`,
+        250,
+      );
     }
     call.reply({ ...found, extraShards: appId === undefined ? [] : apps.extraShards(appId) });
   };

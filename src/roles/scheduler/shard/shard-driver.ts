@@ -186,6 +186,8 @@ export class ShardDriver {
   onDispatched: () => void = () => {};
   /** True while the shard may have forgotten ended runs that are still on their way to the history. */
   isHistoryBehind: () => boolean = () => false;
+  /** Like `isHistoryBehind`, but also true while nothing is written to the history, so that waiting may not help. */
+  historyLacksRuns: () => boolean = () => false;
 
   constructor(runtime: Runtime, shard: number, log: TaskLog, owner: SchedulerProcess) {
     this.#runtime = runtime;
