@@ -1,7 +1,4 @@
-import { BoundedMap } from '../../../base/bounded-map.js';
 import { ByteInterner } from '../../../base/byte-interner.js';
-import { ErrorCode } from '../../../base/errors.js';
-import type { ReasonCode } from '../../../base/reason-sentences.js';
 import {
   replayRulesAdmission,
   replayRulesArtifacts,
@@ -65,6 +62,7 @@ import { LimitChanges } from './tasks/limit-changes.js';
 import { SetTable } from './tasks/set-table.js';
 import { TaskTable } from './tasks/task-table.js';
 import { LogClock } from './timers/log-clock.js';
+import { Verdicts } from './verdicts.js';
 
 /** The owner of the shard, according to the log. */
 interface LoggedOwner {
@@ -93,65 +91,9 @@ interface WorkerIdentity {
 
 const fromUtf8 = new TextDecoder();
 
-const verdictsMax = 10_000;
 /** A sender asks for the outcome of its signal at once, so few are kept. */
 const recentSignalsMin = 20_000;
 const acceptance: Verdict = { accepted: true, code: 0, message: '' };
-const erasedRefusal = 'the call was refused, and an erasure or expiry has removed the reason: call again to see it';
-
-/**
- * Remembers whether recent changes, for example to a job or an app, were accepted or refused, so that the clients that
- * made them can look up the outcome. Keyed by the offset of the change's record.
- */
-class Verdicts {
-  readonly #verdicts = new BoundedMap<number, Verdict>(verdictsMax, 'drop oldest');
-  readonly #watchers = new Map<number, () => void>();
-
-  get(offset: number): Verdict | undefined {
-    return this.#verdicts.get(offset);
-  }
-
-  /** True if the record at `offset` may have had a verdict that was dropped to make room for newer ones. */
-  mayHaveDropped(offset: number): boolean {
-    return this.#verdicts.size >= verdictsMax && offset < this.#verdicts.keys().next().value!;
-  }
-
-  set(offset: number, verdict: Verdict): void {
-    this.#verdicts.set(offset, verdict);
-    this.#watchers.get(offset)?.();
-    this.#watchers.delete(offset);
-  }
-
-  /** Calls `decided` when the change at `offset` gets its verdict. Replaces an earlier callback for it. */
-  watch(offset: number, decided: () => void): void {
-    this.#watchers.set(offset, decided);
-  }
-
-  /** Removes what conflicts quote: the keys of refused replays. A verdict doesn't say which run its key belongs to. */
-  dropKeys(): void {
-    for (const [offset, verdict] of this.#verdicts) {
-      if (verdict.code !== ErrorCode.CONFLICT) continue;
-      this.#verdicts.set(offset, { ...verdict, message: verdict.message.replace(/".*"/s, '[erased]') });
-    }
-  }
-
-  /** A refusal can quote any value of a run or job, and doesn't say whose. Only its code and its hint stay. */
-  dropMessages(before: number): void {
-    for (const [offset, { accepted, code, message, hint }] of this.#verdicts) {
-      if (accepted || offset >= before || message === erasedRefusal) continue;
-      this.#verdicts.set(offset, { accepted, code, message: erasedRefusal, ...(hint && { hint }) });
-    }
-  }
-
-  *saved(): Generator<taskd.SavedVerdict.$Properties> {
-    for (const [offset, verdict] of this.#verdicts) yield { offset, ...verdict };
-  }
-
-  restore({ offset, accepted, code, message, hint, deadLetter }: taskd.SavedVerdict): void {
-    const details = { ...(hint !== '' && { hint: hint as ReasonCode }), ...(deadLetter != null && { deadLetter }) };
-    this.set(offset, { accepted, code, message, ...details });
-  }
-}
 
 /**
  * The state of a shard, which replay builds from the log. Also contains the ready queues, because replay rebuilds them

@@ -7,6 +7,7 @@ import { Freeze } from '../../../../src/roles/scheduler/core/checkpoints/freeze.
 import type { SessionInfo } from '../../../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect, Effect } from '../../../../src/roles/scheduler/core/effects.js';
 import type { Planner } from '../../../../src/roles/scheduler/core/jobs/job-planner.js';
+import type { Verdict } from '../../../../src/roles/scheduler/core/queries/snapshots.js';
 import { ShardCore, type ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../../src/storage/batch/record.js';
@@ -101,6 +102,13 @@ export const encode = {
   }),
 };
 
+/** Fails every test in which a conflict quotes a value that an erasure would leave behind. */
+function checkQuote(verdict: Verdict | undefined): void {
+  if (verdict?.code !== ErrorCode.CONFLICT) return;
+  const { message, quote = '' } = verdict;
+  if (message.replace(quote, '').includes('"')) throw new Error(`this conflict must set Verdict.quote: ${message}`);
+}
+
 export interface WorkerFields extends Partial<SessionInfo> {
   /** The test itself announces the worker's starts. Otherwise the worker starts each dispatch at once. */
   readonly startsByHand?: boolean;
@@ -142,6 +150,7 @@ export class Harness {
     this.log.push(batch);
     this.core.replay(batch, this.nowMs);
     this.drain();
+    for (let offset = baseOffset; offset < this.nextOffset; offset++) checkQuote(this.core.views.verdict(offset));
     return baseOffset;
   }
 

@@ -123,6 +123,8 @@ export interface Verdict {
   readonly hint?: ReasonCode | 'otherTask';
   /** The dead conversation because of which a signal was refused. The core doesn't know its shard, so `message` lacks the id. */
   readonly deadLetter?: number;
+  /** The part of `message` that an erasure removes at once. A CONFLICT that names a run's key must set it. */
+  readonly quote?: string;
 }
 
 export interface RunFilter {

@@ -7,10 +7,10 @@ export function keyConflict(
   keys: IdempotencyKeys,
   key: string,
   processor: string,
-): { readonly code: ErrorCode; readonly message: string } | undefined {
+): { readonly code: ErrorCode; readonly message: string; readonly quote: string } | undefined {
   const other = keys.processorOf(key);
   if (other === '' || other === processor) return undefined;
-  const problem = `"${processor}" was not run, because a run of "${other}" has its idempotency key`;
+  const quote = `"${processor}" was not run, because a run of "${other}"`;
   const remedy = "put the task's name into the key, or declare the key in the task";
-  return { code: ErrorCode.CONFLICT, message: `${problem}: ${remedy}` };
+  return { code: ErrorCode.CONFLICT, message: `${quote} has its idempotency key: ${remedy}`, quote };
 }

@@ -29,6 +29,7 @@ import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
 import { latestInputs } from '../jobs/successes.js';
 import { failuresOfJob } from '../queries/run-failures.js';
+import type { Verdict } from '../queries/snapshots.js';
 import type { ShardState } from '../shard-state.js';
 import { handOver, isHalfUndone, undoConflict } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
@@ -288,7 +289,7 @@ export class RunCreator {
     const { runs, queues, duplicates, duplicateStates } = this.#state;
     const keys = queues.app(this.#submit.appId).idempotencyKeys!;
     const conflict = keyConflict(keys, key, processor);
-    if (conflict !== undefined) this.#state.refuse(offset, conflict.code, conflict.message);
+    if (conflict !== undefined) this.#state.verdicts.set(offset, { accepted: false, ...conflict });
     const state = keys.finalState(key);
     if (state !== 0 && runs.find(duplicates.find(offset)!) === 0) duplicateStates.add(offset, state);
   }
@@ -354,8 +355,8 @@ export class RunCreator {
     const { runs, verdicts, journals, hasSteps } = this.#state;
     const dead = runs.find(run);
     if (dead === 0 || !runs.isDeadLetter(dead)) return false;
-    const refuse = (code: ErrorCode, problem: string): false => {
-      verdicts.set(id, { accepted: false, code, message: problem });
+    const refuse = (code: ErrorCode, problem: string, details?: Pick<Verdict, 'hint' | 'quote'>): false => {
+      verdicts.set(id, { accepted: false, code, message: problem, ...details });
       return false;
     };
     const journal = journals.of(dead);
@@ -369,8 +370,8 @@ export class RunCreator {
     const conflict = this.#state.recencies.conflict(dead);
     // An undo concerns only the work of its own step, so it can't overwrite that of a newer run.
     if (conflict !== undefined && !isHalfUndone(this.#state, dead)) {
-      verdicts.set(id, { accepted: false, code: ErrorCode.CONFLICT, message: inEnglish(conflict), hint: 'superseded' });
-      return false;
+      const quoted = 'key' in conflict && { quote: JSON.stringify(conflict.key) };
+      return refuse(ErrorCode.CONFLICT, inEnglish(conflict), { hint: 'superseded', ...quoted });
     }
     const correction = correctionOf(this.#state, dead, message);
     if (typeof correction === 'string') return refuse(ErrorCode.INVALID, correction);
@@ -391,12 +392,15 @@ export class RunCreator {
       this.#state.continueTrace(id, traceparent);
       return true;
     }
-    const problem =
-      key === undefined
-        ? 'an unfinished run of the job is for the same fire as this dead letter'
-        : `an unfinished run has the idempotency key ${JSON.stringify(key)} of this dead letter`;
     const remedy = 'let that run do the work and purge the dead letter, or cancel that run and replay again';
-    return refuse(ErrorCode.CONFLICT, `${problem}: ${remedy}`);
+    if (key === undefined)
+      return refuse(
+        ErrorCode.CONFLICT,
+        `an unfinished run of the job is for the same fire as this dead letter: ${remedy}`,
+      );
+    const quote = JSON.stringify(key);
+    const problem = `an unfinished run has the idempotency key ${quote} of this dead letter`;
+    return refuse(ErrorCode.CONFLICT, `${problem}: ${remedy}`, { quote });
   }
 
   #allowFailures(row: number): void {

@@ -17,6 +17,8 @@ export interface SignalRefusal extends Refusal {
   /** See `Verdict.deadLetter`. */
   readonly deadLetter?: number;
   readonly hint?: 'otherTask';
+  /** See `Verdict.quote`. */
+  readonly quote?: string;
 }
 
 /** True if the run's idempotency key must stay listed after its period. Decodes no journal. `row` may be 0. */
