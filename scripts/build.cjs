@@ -18,6 +18,7 @@ process.chdir(join(__dirname, '..'));
 /** Maps each step to a hash of the inputs that its output was built from. Each TypeScript file is a step. */
 const STATE = 'build/state.json';
 const GENERATED = 'src/net/wire/generated';
+const METHODS = 'proto/methods.proto';
 const CATALOGUE = 'src/model/setting-catalogue.ts';
 const SETTING_TYPES = 'src/model/generated';
 const ANSWERS = 'src/model/answers';
@@ -114,11 +115,14 @@ function removeOutput(source) {
 async function build(folders) {
   const state = new State();
 
-  const protos = filesIn('proto').filter((path) => path.endsWith('.proto'));
+  const protos = filesIn('proto').filter((path) => path.endsWith('.proto') && path !== METHODS);
   const generator = ['scripts/build-steps/messages.cjs', 'node_modules/protobufjs-cli/package.json'];
   const messages = hash([...protos, ...generator], GENERATED);
-  if (!existsSync(GENERATED)) state.forget(['messages']);
+  if (!existsSync(GENERATED)) state.forget(['messages', 'methods']);
   await state.update({ messages }, () => require('./build-steps/messages.cjs').buildMessages(protos, GENERATED));
+
+  const methods = hash([METHODS, 'scripts/build-steps/methods.cjs'], messages);
+  await state.update({ methods }, () => require('./build-steps/methods.cjs').buildMethods(METHODS, GENERATED));
 
   const settings = hash([CATALOGUE, 'scripts/build-steps/settings.cjs']);
   if (!existsSync(SETTING_TYPES)) state.forget(['settings']);
@@ -140,7 +144,7 @@ async function build(folders) {
 
   const bundles = hash(
     [...filesIn('src'), ...filesIn('scripts/build-steps'), 'package.json', 'package-lock.json'],
-    messages + settings + compiler,
+    methods + settings + compiler,
   );
   await state.update({ bundles }, async () => {
     const ifChanged = (names, make) => state.update({ watchdogMessages: hash([], messages + names) }, make);

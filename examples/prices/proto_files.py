@@ -1,4 +1,4 @@
-"""Creates message classes from .proto files, without protoc. Supports only the syntax that taskd's files use."""
+"""Creates message classes from .proto files, without protoc. Supports only the syntax that taskd's messages use."""
 import os
 import re
 

@@ -1,5 +1,5 @@
 'use strict';
-const { mkdirSync, rmSync, writeFileSync } = require('node:fs');
+const { mkdirSync, writeFileSync } = require('node:fs');
 const { join } = require('node:path');
 const { promisify } = require('node:util');
 const { transformSync } = require('esbuild');
@@ -51,7 +51,6 @@ function tuned(script) {
 }
 
 function write(folder, name, text) {
-  rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, name), text);
 }

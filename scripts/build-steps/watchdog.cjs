@@ -9,7 +9,7 @@ const { build } = require('esbuild');
 const { messageScript } = require('./messages.cjs');
 
 const FOLDER = 'build/src/link/watchdog';
-const METHODS = 'build/src/net/wire/methods.js';
+const METHODS = 'build/src/net/wire/generated/methods.js';
 const MESSAGES = 'build/src/net/wire/generated/messages.js';
 const NEEDED = 'build/watchdog-messages';
 

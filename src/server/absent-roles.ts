@@ -9,7 +9,7 @@ import type { RpcServer } from '../net/rpc/server.js';
 import { methods } from '../net/wire/methods.js';
 import type { Role } from './role-names.js';
 
-/** Maps a service number (the high byte of a method id, see net/wire/methods.ts) to the role that serves it. */
+/** Maps a service number (the high byte of a method id, see proto/methods.proto) to the role that serves it. */
 const roleOf: Readonly<Record<number, Role>> = {
   2: 'broker',
   3: 'broker',

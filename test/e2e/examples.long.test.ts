@@ -73,10 +73,10 @@ t.test('the JavaScript and Python examples find and call each other', async (t) 
   t.match(await runScript(['caller.py', '4', 'language=python']), { code: 1, err: /no instance of the service/ });
 });
 
-t.test('every .proto file can be loaded without a compiler', async (t) => {
+t.test('every .proto file of messages can be loaded without a compiler', async (t) => {
   const script =
     'import os, proto_files\n' +
-    'names = sorted(os.listdir("../../proto"))\n' +
+    'names = sorted(set(os.listdir("../../proto")) - {"methods.proto"})\n' +
     'files = proto_files.ProtoFiles("../../proto", *names)\n' +
     'override = files.SetOverrideRequest(weight=0)\n' +
     'assert override.HasField("weight") and not files.SetOverrideRequest().HasField("weight")\n' +

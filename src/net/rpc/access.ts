@@ -26,7 +26,7 @@ export type { Verb };
 const wholeRights: ReadonlySet<string> = new Set(['admin', 'node', 'view']);
 
 /**
- * Each method has a `role` that says who may call it (see `net/wire/methods.ts`). This table lists the verbs that grant
+ * Each method has a `role` that says who may call it (see proto/methods.proto). This table lists the verbs that grant
  * each role. A verb is the part of a right before the colon, such as `submit` in `submit:mail`.
  *
  * A token needs one of the verbs that are listed for the role. If the token has none of them, the error message

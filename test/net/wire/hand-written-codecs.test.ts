@@ -34,7 +34,8 @@ import t from '../../support/tap.js';
 // biome-ignore lint/suspicious/noExplicitAny: the fields come from the schema at run time
 type Fields = any;
 
-const schema = protobufjs.loadSync(readdirSync(join(root, 'proto')).map((name) => join(root, 'proto', name)));
+const messageFiles = readdirSync(join(root, 'proto')).filter((name) => name !== 'methods.proto');
+const schema = protobufjs.loadSync(messageFiles.map((name) => join(root, 'proto', name)));
 schema.resolveAll();
 const typeOf = (name: string): protobufjs.Type => schema.lookupType(`taskd.${name}`);
 const encode = (name: string, fields: Fields): Buffer => Buffer.from(typeOf(name).encode(fields).finish());

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { methods } from '../../../src/net/wire/methods.js';
 import t from '../../support/tap.js';
 
@@ -54,12 +55,20 @@ t.test('docs/internals/protocol.md explains the methods of a worker session', as
 
 t.test('the table of methods in docs/internals/protocol.md matches the code', (t) => {
   const text = readFileSync(join(root, 'docs', 'internals', 'protocol.md'), 'utf8');
-  const rows = [...text.matchAll(/^\| (0x[0-9a-f]{4}) +\| (\S+) +\| (\w+) +\| (\w+) +\|/gm)].map((row) => row.slice(1));
+  const rows = [...text.matchAll(/^\| (0x[0-9a-f]{4}) +\| (\S+) +\| (\w+) +\| (\w+) +\| (\w+) → (\S+) +\|/gm)];
+  const names = new Map<unknown, string>(Object.entries(taskd).map(([name, codec]) => [codec, name]));
   t.same(
-    rows,
+    rows.map((row) => row.slice(1)),
     [...methods.values()]
       .sort((a, b) => a.id - b.id)
-      .map(({ id, name, shape, size }) => [`0x${id.toString(16).padStart(4, '0')}`, name, shape, size]),
+      .map(({ id, name, shape, size, request, answer }) => [
+        `0x${id.toString(16).padStart(4, '0')}`,
+        name,
+        shape,
+        size,
+        names.get(request),
+        shape === 'oneway' ? '–' : names.get(answer),
+      ]),
   );
   t.end();
 });

@@ -10,9 +10,9 @@ const files = new Map(
   readdirSync(join(root, 'proto')).map((name) => {
     const text = readFileSync(join(root, 'proto', name), 'utf8').replace(/\/\/.*/g, '');
     const file = {
-      imports: captured(text, /^import "(.+)";/gm),
+      imports: captured(text, /^import "(?!google\/)(.+)";/gm),
       defined: captured(text, /\b(?:message|enum) (\w+)/g),
-      used: captured(text, /\b([A-Z]\w*)[\w.]*>? +\w+ = \d+/g),
+      used: [...captured(text, /\b([A-Z]\w*)[\w.]*>? +\w+ = \d+/g), ...captured(text, /\((?:stream )?([A-Z]\w*)\)/g)],
     };
     return [name, file];
   }),
@@ -26,6 +26,7 @@ t.test('each .proto file imports the types that it uses', async (t) => {
   }
   t.same(missing, []);
   t.ok(files.get('scheduler-records.proto')!.used.includes('Endpoint'));
+  t.ok(files.get('methods.proto')!.used.includes('WatchEvent'));
 });
 
 t.test('the imports of .proto files form no cycle', async (t) => {
