@@ -32,12 +32,6 @@ async function newestVersion(name: string): Promise<string> {
   return readFileSync(file, 'utf8');
 }
 
-/** Installs a package's build for 64-bit Windows, without its dependencies, and returns the folder. */
-export async function condaForWindows(name: string, version: string): Promise<string> {
-  const argv = ['-q', '--platform', 'win-64', '--no-deps', `${name}==${version}`];
-  return join(await cached(`${name}-windows`, [version], (folder) => create(folder, ...argv)), 'env');
-}
-
 /** Installs the newest version of a package, and returns the path of one of its programs. */
 export async function condaProgram(program: string, name: string): Promise<string> {
   const version = await newestVersion(name);

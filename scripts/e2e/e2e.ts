@@ -56,13 +56,6 @@ const scripts = new Map<string, Script>([
   ['toolchains', { file: 'toolchains/e2e-toolchains.js' }],
   ['undo', { file: 'undo/e2e-undo.js' }],
   ['upgrade', { file: 'replicas/e2e-upgrade.js', ...onHosts, install: () => withDependencies(python, []) }],
-  [
-    'windows',
-    {
-      file: 'windows/e2e-windows.js',
-      needs: [...onHosts.needs, 'wine --version', 'ld -m i386pep -V', 'micromamba --version'],
-    },
-  ],
   ['xxl', { file: 'xxl/e2e-xxl.js', needs: ['mvn --version', 'python3 -m ensurepip --version'] }],
 ]);
 
