@@ -18,21 +18,21 @@ jobs:
       contents: read
       pages: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - id: pages
         if: github.event_name == 'workflow_dispatch'
-        uses: actions/configure-pages@v5
+        uses: actions/configure-pages@v6
       - run: npm run site
         env:
           TASKD_SITE_BASE: ${{ steps.pages.outputs.base_path }}
           TASKD_SITE_SOURCE: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.sha }}
       - if: github.event_name == 'workflow_dispatch'
-        uses: actions/upload-pages-artifact@v3
+        uses: actions/upload-pages-artifact@v5
         with:
           path: build/site
 
@@ -50,4 +50,4 @@ jobs:
       url: ${{ steps.deployment.outputs.page_url }}
     steps:
       - id: deployment
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5
