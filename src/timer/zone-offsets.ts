@@ -26,7 +26,7 @@ const daySec = 86_400;
 const blockSec = 366 * daySec;
 /**
  * Interval at which a zone's offset is sampled to find its changes. Two changes within one interval could be missed,
- * but known changes are weeks apart.
+ * but since 1970 no two changes were less than 6 days apart.
  */
 const sampleSec = 3 * daySec;
 const blocksMax = 256;
@@ -38,6 +38,9 @@ const zones = new BoundedMap<string, ZoneOffsets>(zonesMax, 'clear');
  * The UTC offsets of one zone of the IANA database. They come from `Intl`, so they depend on the ICU data of the
  * running Node.js. They are computed on demand, one block (`blockSec`) at a time, and cached. Computing a block takes
  * about a millisecond.
+ *
+ * `Temporal` could list a zone's changes directly, but some builds of Node.js 26 lack it, including the one that the
+ * server wheel installs. It also refuses names that jobs of the dialect `format-1` may have, such as `CST`.
  */
 export class ZoneOffsets implements Zone {
   /** The name that `Intl` uses for the zone. If an alias was passed to `of`, this name differs from it. */
