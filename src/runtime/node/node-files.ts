@@ -227,8 +227,6 @@ export class NodeFileHandle implements FileHandle {
 export class NodeFiles implements Files {
   readonly backgroundReads: BackgroundReadStats = backgroundReads;
   #kernel: KernelCalls | undefined;
-  /** Caches the result of `blockBytes` for each path passed to `space`. */
-  readonly #blockBytes = new Map<string, number>();
 
   /** After this call, opening a file in mode `background` turns off the kernel's readahead for that file. */
   useKernel(kernel: KernelCalls): void {
@@ -303,8 +301,7 @@ export class NodeFiles implements Files {
 
   async space(path: string): Promise<Space> {
     const stat = await call<fs.StatsFs>(path, (done) => fs.statfs(path, done));
-    const unit = this.#blockBytes.get(path) ?? (await blockBytes(path, stat));
-    this.#blockBytes.set(path, unit);
+    const unit = blockBytes(stat);
     const bytes = { freeBytes: stat.bavail * unit, totalBytes: stat.blocks * unit };
     return stat.files > 0 ? { ...bytes, inodes: { free: stat.ffree, total: stat.files } } : bytes;
   }

@@ -2,7 +2,6 @@
  * File system operations with workarounds for folders that a host shares with Docker Desktop or a virtual machine
  * (virtiofs and other FUSE file systems). They work on ordinary file systems too.
  */
-import { execFile } from 'node:child_process';
 import * as fs from 'node:fs';
 
 /** Error codes that mean the file system doesn't support an operation. */
@@ -24,22 +23,10 @@ export async function syncFolder(folder: string): Promise<void> {
   }
 }
 
-/** If statfs reports a `bsize` up to this value, `blockBytes` assumes that it equals `frsize`. */
-const plainBlockBytes = 4_096;
-const statMsMax = 5_000;
-
 /**
- * Returns the block size of the file system at `path`, in bytes. The statfs call reports disk space as a number of such
- * blocks. `stat` is its result.
- *
- * statfs has two size fields. The block size is `frsize`, which Node.js exposes only since version 26. The other field,
- * `bsize`, is the preferred I/O size. It is usually the same, but in a shared folder it can be 256 times as large. So
- * if `frsize` is missing and `bsize` is large, this function gets `frsize` from stat(1).
+ * The unit in which statfs counts disk space, in bytes. `bsize` is only the preferred I/O size: in a shared folder it can
+ * be 256 times as large.
  */
-export function blockBytes(path: string, stat: fs.StatsFs & { readonly frsize?: number }): Promise<number> {
-  const { bsize, frsize } = stat;
-  if (frsize !== undefined || bsize <= plainBlockBytes) return Promise.resolve(frsize || bsize);
-  return new Promise((resolve) => {
-    execFile('stat', ['-f', '-c', '%S', path], { timeout: statMsMax }, (_error, out) => resolve(Number(out) || bsize));
-  });
+export function blockBytes({ frsize, bsize }: fs.StatsFs): number {
+  return frsize || bsize;
 }

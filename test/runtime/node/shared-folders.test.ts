@@ -15,18 +15,5 @@ await t.test('a folder that cannot be synced is no error', needsLinux('syncs /pr
 });
 
 await t.test('blocks are counted in frsize, not in the larger bsize of shared folders', async (t) => {
-  // Older versions of Node.js don't give frsize.
-  const real = { bsize: fs.statfsSync('/').bsize } as fs.StatsFs;
-  const shared = { bsize: 2 ** 20 } as fs.StatsFs;
-  t.equal(await blockBytes('/', { ...shared, frsize: 512 }), 512, 'from Node.js');
-  t.equal(await blockBytes('/', real), real.bsize);
-  t.equal(await blockBytes('/none', shared), 2 ** 20, 'if nothing else is known');
+  t.equal(blockBytes({ bsize: 2 ** 20, frsize: 512 } as fs.StatsFs), 512);
 });
-
-await t.test(
-  'without frsize, the size of a block comes from the program stat',
-  needsLinux("uses GNU's options of stat"),
-  async (t) => {
-    t.equal(await blockBytes('/', { bsize: 2 ** 20 } as fs.StatsFs), fs.statfsSync('/').bsize);
-  },
-);

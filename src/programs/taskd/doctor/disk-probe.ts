@@ -66,7 +66,7 @@ async function examine(dataFolder: string, sampleMs: number): Promise<DiskReadin
   const folder = await nearestFolder(dataFolder);
   if (typeof folder !== 'string') return folder;
   const stat = await fs.promises.statfs(folder);
-  const unit = await blockBytes(folder, stat);
+  const unit = blockBytes(stat);
   const fileSystem = process.platform === 'linux' ? fileSystems.get(stat.type) : undefined;
   const isMemory = fileSystem === 'tmpfs' || fileSystem === 'ramfs';
   const totalBytes = stat.blocks * unit;
