@@ -16,7 +16,7 @@ export interface OpenBucket extends Bucket {
 export async function openBucket(clock: Clock, url: BucketUrl, environment: Environment): Promise<OpenBucket> {
   const { S3Bucket } = await import('./s3-bucket.js').catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ERR_MODULE_NOT_FOUND' || !error.message.includes(library)) throw error;
-    const remedy = `run "npm install ${library}@3.1203.0" where taskd is installed, with -g if taskd is global`;
+    const remedy = `run "npm install ${library}@3.1204.0" where taskd is installed, with -g if taskd is global`;
     throw new TaskdError(ErrorCode.NOT_FOUND, `taskd needs the package ${library} for --artifact-bucket: ${remedy}`);
   });
   return new S3Bucket(clock, url, environment);
