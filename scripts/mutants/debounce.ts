@@ -22,7 +22,7 @@ export const debounceMutants: MutantList = {
     },
     {
       name: 'a successor waits until the earlier run has ended',
-      edits: [['roles/scheduler/core/holds/other-runs.js', 'debounces.predecessor(row) === 0', 'true']],
+      edits: [['roles/scheduler/core/runs/keepers.js', 'debounces.predecessor(row) !== 0', 'false']],
     },
     {
       name: 'the end of a run releases its successor',

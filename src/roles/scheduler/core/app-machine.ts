@@ -9,8 +9,8 @@ import { Calendar } from '../../../timer/calendar.js';
 import { isStricter } from './dispatch/control.js';
 import { Pauses, pausedProcessorsMax, pausedWorkersMax, wholeApp } from './dispatch/pauses.js';
 import type { JobMachine } from './jobs/job-machine.js';
+import { newestFirst } from './runs/newest-first.js';
 import type { RunMachine } from './runs/run-machine.js';
-import { newestFirst } from './runs/saved-runs.js';
 import type { Tables } from './shard-state.js';
 import { checkVersion, versionAt } from './versions.js';
 

@@ -7,6 +7,7 @@
 import { digestTextLength } from '../../../base/digest.js';
 import { errorCopyLengthMax, nameLengthMax, runArgumentsBytesMax } from '../../../base/limits.js';
 import { traceparentLength } from '../../../base/traceparent.js';
+import { usesProblem } from '../../../model/budget-rules.js';
 import { defaultsBytesMax, leftArtifactsMax, stepNameLengthMax, stepsMax } from '../../../model/steps.js';
 import {
   clear,
@@ -18,7 +19,6 @@ import {
   textBytesMax,
 } from '../../../net/wire/fields.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { isAwaitable } from './budgets/payment-rules.js';
 import { keyHashLength } from './erasure/key-hash.js';
 import { mismatchIn } from './steps/mismatch.js';
 
@@ -418,4 +418,9 @@ export function tryDecode<T>(codec: { decode(value: Uint8Array): T }, value: Uin
 function limitedAccepted({ waits, defaults, ...rest }: taskd.Accepted.$Properties): taskd.Accepted.$Properties {
   const fits = defaults != null && defaults.length <= defaultsBytesMax;
   return { ...rest, waits: waits?.slice(0, stepsMax) ?? null, defaults: fits ? defaults : null };
+}
+
+/** True if replay takes `RunReport.awaited_step`. */
+export function isAwaitable({ name, uses }: taskd.AwaitedStep.$Properties): boolean {
+  return Boolean(name) && name!.length <= stepNameLengthMax && Boolean(uses?.length) && usesProblem(uses!) === '';
 }

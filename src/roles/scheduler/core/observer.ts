@@ -5,7 +5,6 @@ import type { Throttle } from './dispatch/throttle.js';
 import type { Job } from './jobs/job-table.js';
 import type { WaitTimes } from './steps/journal.js';
 import type { TaskEntry } from './tasks/task-table.js';
-import type { NamedTimers } from './timers/timer-sets.js';
 
 /**
  * What replay tells the parts of an `Ownership`. No answer may change what a record means, because other processes
@@ -45,7 +44,7 @@ export interface Observer {
   };
   readonly throttleTimers: { prolonged(throttle: Throttle, lastsMs: number): void; ended(throttle: Throttle): void };
   /** The names for `Gates.wake`. */
-  readonly gateTimers: NamedTimers<string, string>;
+  readonly gateTimers: { bringForward(name: string, value: string, dueMs: number): void };
   readonly lateStarts: { added(row: number): void; removed(row: number): void; leaseEnded(row: number): void };
   readonly lateEnds: { added(row: number): void; removed(row: number): void };
   readonly deadLetterWaits: { began(windDown: number): void };

@@ -4,11 +4,7 @@ import { ErrorCode } from '../../../base/errors.js';
 import { replayRulesConsole } from '../../../model/replay-rules.js';
 import type { Tables } from './shard-state.js';
 import type { Versioned } from './versioned.js';
-
-/** The version that clients see. It is 0 only for what doesn't exist. */
-export function versionOf(stored: Versioned | undefined): number {
-  return stored === undefined ? 0 : stored.version || 1;
-}
+import { versionOf } from './versioned.js';
 
 /** The `version` to store for the record at `offset`. */
 export function versionAt({ rules }: Tables<'rules'>, offset: number): number {

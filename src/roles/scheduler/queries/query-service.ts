@@ -17,7 +17,7 @@ import { inSlices } from '../../../runtime/slices.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot, Verdict } from '../core/queries/snapshots.js';
-import { versionOf } from '../core/versions.js';
+import { versionOf } from '../core/versioned.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { detachOfRun, withResultDetached } from './detached-trailers.js';

@@ -2,7 +2,7 @@ import { errorLine, withoutStack } from '../../../base/error-text.js';
 import { partsOfDescription } from '../../../base/thrown.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes, tryDecode } from '../core/hot-records.js';
-import type { RunError } from '../core/queries/failure-groups.js';
+import type { RunError } from '../core/queries/run-error.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { runOutcome } from './run-view.js';
 

@@ -6,8 +6,8 @@
 import type { Budget, Charge } from '../core/budgets/budget.js';
 import type { ReadyQueue } from '../core/dispatch/ready-queue.js';
 import type { SessionInfo } from '../core/dispatch/session.js';
-import type { RunAddress } from '../core/holds/blockers.js';
 import type { Needs, SlotFacts, Taker } from '../core/queries/slot-facts.js';
+import type { RunAddress } from '../core/steps/run-address.js';
 
 export interface Caller extends RunAddress {
   readonly token: number;

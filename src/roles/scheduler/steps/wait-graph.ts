@@ -6,7 +6,8 @@
  * is the same in each scheduler.
  */
 import { formatRunId } from '../../../model/run-id.js';
-import type { Blockers, RunAddress } from '../core/holds/blockers.js';
+import type { Blockers } from '../core/holds/blockers.js';
+import type { RunAddress } from '../core/steps/run-address.js';
 
 /** How many runs of a cycle are named. */
 export const namedMax = 8;

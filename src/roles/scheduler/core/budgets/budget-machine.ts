@@ -3,7 +3,7 @@
 import { ErrorCode } from '../../../../base/errors.js';
 import type { Sliced } from '../../../../base/sliced.js';
 import { budgetNameProblem, budgetsMax, ownValuesMax } from '../../../../model/budget-rules.js';
-import { budgetLimitsProblem, labelProblem } from '../../../../model/policy-rules.js';
+import { budgetLimitsProblem } from '../../../../model/policy-rules.js';
 import { replayRulesPayments } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { isStricter } from '../dispatch/control.js';
@@ -12,7 +12,7 @@ import { heldBy } from '../dispatch/route.js';
 import { Place } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
 import { checkVersion, versionAt } from '../versions.js';
-import { Budget } from './budget.js';
+import { Budget, valueProblem } from './budget.js';
 
 export function* applyBudgetPut(
   state: Tables<'runs' | 'queues' | 'jobs' | 'accounts' | 'budgets' | 'payments' | 'rules' | 'observer' | 'refuse'>,
@@ -74,11 +74,6 @@ function* putValue(
   }
   const outdates = accounts.setOwn(budget, value, remove ? undefined : limits!, offset, versionAt(state, offset));
   return yield* limitsChanged(state, app, name, outdates);
-}
-
-/** Returns why the budget can't have this value, or ''. */
-export function valueProblem({ name, per }: Budget, value: string): string {
-  return per === '' ? `the budget ${name} has no per, so it has no values: leave out for` : labelProblem(per, value);
 }
 
 /** `outdates`: leases may have been granted under laxer limits. */

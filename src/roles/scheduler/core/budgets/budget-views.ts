@@ -5,9 +5,9 @@ import { ownValuesPageMax, waitingValuesMax } from '../../../../model/budget-rul
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Tables } from '../shard-state.js';
-import { versionOf } from '../versions.js';
+import { versionOf } from '../versioned.js';
 import type { Budget } from './budget.js';
-import { valueProblem } from './budget-machine.js';
+import { valueProblem } from './budget.js';
 import type { PaymentDesk } from './payment-desk.js';
 
 /** The fields of `AppSettingsRequest`. */

@@ -1,4 +1,5 @@
 import type { LabelList } from '../../../../model/labels.js';
+import { labelProblem } from '../../../../model/policy-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import { SpendWindow } from './spend-window.js';
 
@@ -150,4 +151,9 @@ export class Budget {
     if (rate !== undefined && rateCost > 0 && this.spent(nowMs) + kept.rate + rateCost > rate.count) return 'rate';
     return concurrency > 0 && this.inUse + kept.concurrency + cost > concurrency ? 'concurrency' : undefined;
   }
+}
+
+/** Returns why the budget can't have this value, or ''. */
+export function valueProblem({ name, per }: Budget, value: string): string {
+  return per === '' ? `the budget ${name} has no per, so it has no values: leave out for` : labelProblem(per, value);
 }

@@ -21,11 +21,6 @@ export function formProblem({ action, leases, name, uses, isBatch }: taskd.Payme
   return usesProblem(uses, action === PAYMENT_ACTION_CORRECT ? 0 : 1);
 }
 
-/** True if replay takes `RunReport.awaited_step`. */
-export function isAwaitable({ name, uses }: taskd.AwaitedStep.$Properties): boolean {
-  return Boolean(name) && name!.length <= stepNameLengthMax && Boolean(uses?.length) && usesProblem(uses!) === '';
-}
-
 /** `held` has the names of the budgets that the payment's own runs use. */
 export function payProblem({ budgets }: App, request: taskd.PaymentRequest, held: ReadonlySet<string>): string {
   const { uses, isBatch, enclosing } = request;

@@ -1,7 +1,7 @@
 /** Without `force`, neither an erasure nor the removal of an app may cut an undoing off. The shard refuses such a record. */
 import { eachBelow, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesOutcomes, replayRulesStopping } from '../../../../model/replay-rules.js';
-import { newestFirst } from '../runs/saved-runs.js';
+import { newestFirst } from '../runs/newest-first.js';
 import type { Tables } from '../shard-state.js';
 import { stopOf } from '../stops/stored-stop.js';
 
@@ -34,4 +34,11 @@ export function* cutOffProblem(state: State, appId: number, given?: readonly num
   });
   if (count === 0) return '';
   return `that would cut off the undoing of ${count} of the app's runs: cancel them, and repeat it when they have ended`;
+}
+
+/** True if an erased run that still stops its attempt leaves work behind. It can store no further step. */
+export function isCutOffByErasure({ runs, journals }: Tables<'runs' | 'journals'>, row: number): boolean {
+  if (!runs.isErased(row) || !runs.isLive(row)) return false;
+  if (journals.hasMarks(row)) return journals.of(row)!.marks!.left(false) !== '';
+  return journals.hasEntries(row) || journals.facts.restarts(row) > 0;
 }

@@ -9,12 +9,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Budget } from '../budgets/budget.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
-
-/** A run in any shard. */
-export interface RunAddress {
-  readonly shard: number;
-  readonly run: number;
-}
+import type { RunAddress } from '../steps/run-address.js';
 
 export interface Blockers {
   /** Computed on demand, because a search seldom needs more than the first. The run -1 stands for a timer or a new run. */
@@ -72,12 +67,6 @@ export function endsByItself(state: Tables<'runs' | 'jobs' | 'deadlines' | 'fini
   const { policy, put, paused } = jobs.at(runs.job.get(row));
   const fires = put !== undefined && !paused && policy.endMs === 0 && (policy.everyMs > 0 || put.cron !== '');
   return fires && policy.overlap === taskd.Overlap.OVERLAP_CANCEL_PREVIOUS;
-}
-
-/** The child of a call in this shard, whose number is `shard`. `run` is -1 if the call isn't open or has no child yet. */
-export function childOf({ calls }: Tables<'calls'>, shard: number, callId: number): RunAddress {
-  const call = calls.open.get(callId);
-  return { shard: call !== undefined && call.shard >= 0 ? call.shard : shard, run: call?.child ?? -1 };
 }
 
 /** The descendants for whose ends a cancelled caller waits. An attempt that is being stopped ends by itself. */

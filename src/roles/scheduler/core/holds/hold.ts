@@ -23,12 +23,6 @@ export const Stage = {
 } as const;
 
 /**
- * How a due run stays SCHEDULED. Checkpoints list a `held` run as due. For a run that is `set aside`, the hold's own state
- * says that.
- */
-export type Keeping = 'held' | 'set aside';
-
-/**
  * A hold's answer just before a lease.
  * - `moved`: the hold has taken this run out of the way, so another one is next in its queue.
  * - `wait`: the run stays where it is, and its queue gets no further lease in this round of decisions.
@@ -45,11 +39,6 @@ export type LeaseCheck = 'start' | 'moved' | 'wait';
 export interface Hold {
   // May the run start?
 
-  /**
-   * Asked in every process when a run with a policy, a job or a debounce key becomes due. A hold that keeps the run must
-   * later call `RunWaiting.reconsider`.
-   */
-  keeps?(state: ShardState, row: number): Keeping | undefined;
   /** The next five methods need this one, and are called for a queue only if it returns true. Must be cheap. */
   concerns?(state: ShardState, owner: Owner, queue: ReadyQueue): boolean;
   /** True if none of the queue's runs may start, even with room everywhere. They then keep no turn and reserve no worker. */

@@ -6,7 +6,6 @@
  *
  * | question                       | methods                                 | who asks                              |
  * | ------------------------------ | --------------------------------------- | ------------------------------------- |
- * | may this due run become READY? | `keeps`                                 | runs/run-waiting.ts, in every process |
  * | may it get a lease?            | `concerns`, `closes`, `isFull`, `check` | dispatch/dispatcher.ts, in the owner  |
  * | why not?                       | `reason`                                | a run's `waitsFor`                    |
  * | which runs are in its way?     | `blockers`                              | the search for deadlocks              |
@@ -26,7 +25,7 @@ import { Place } from '../runs/run-table.js';
 import type { ShardState, Tables } from '../shard-state.js';
 import { type Blockers, endsByItself, type Search } from './blockers.js';
 import { batchPaymentHold, budgetHold, misfitHold, paymentHold } from './budget-holds.js';
-import { type Hold, type Keeping, Stage, type VisitDue } from './hold.js';
+import { type Hold, Stage, type VisitDue } from './hold.js';
 import { keyHold, tenantHold } from './key-holds.js';
 import { appLimitHold } from './limits.js';
 import { childrenHold, debounceHold, jobTurnHold, orderHold, partsHold, windDownHold } from './other-runs.js';
@@ -69,7 +68,6 @@ export const holds: readonly Hold[] = [
   slotHold,
 ];
 
-const keepers = holds.filter(({ keeps }) => keeps !== undefined);
 const closers = holds.filter(({ closes }) => closes !== undefined);
 const checkers = holds.filter(({ concerns }) => concerns !== undefined);
 const labelled = holds.filter(({ label }) => label !== undefined);
@@ -80,17 +78,6 @@ for (const { concerns, closes, isFull, skipsSuspect, check, granted } of holds) 
 if (checkers.length > 31) throw new Error('a mask has room for 31 holds with `concerns`');
 
 export const holdLabels: readonly string[] = [...new Set(labelled.map(({ label }) => label!))];
-
-/** Asks `Hold.keeps`. Only a run with a policy, a job, a debounce key or cancelled children has other runs to wait for. */
-export function keepDue(state: ShardState, row: number): Keeping | undefined {
-  const { runs, debounces, compensations } = state;
-  if ((runs.policy.get(row) | runs.job.get(row) | debounces.size) === 0 && compensations.isEmpty) return undefined;
-  for (const hold of keepers) {
-    const how = hold.keeps!(state, row);
-    if (how !== undefined) return how;
-  }
-  return undefined;
-}
 
 // Leases.
 

@@ -1,14 +1,14 @@
-/** The holds that keep a due run SCHEDULED until other runs have ended. Replay applies them in every process. */
+/** Explains why a due run stays SCHEDULED until other runs have ended. keepers.ts keeps it so. */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
-import { replayRulesUndo } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Owner } from '../owner.js';
 import type { PartGroup } from '../runs/part-group.js';
 import { Flag, Place, Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
+import { type RunAddress } from '../steps/run-address.js';
 import type { WindDown, WindDowns } from '../steps/wind-downs.js';
-import { type Blockers, childrenBlockers, noBlockers, type RunAddress } from './blockers.js';
+import { type Blockers, childrenBlockers, noBlockers } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
 import { needsOf, pausedWorkersReason } from './worker-holds.js';
 
@@ -19,8 +19,6 @@ export const orderHold: Hold = {
   label: 'order',
   firstRuns: ({ lines }) => lines.seconds(),
   stages: Stage.EARLY,
-  keeps: ({ runs, lines }, row) =>
-    lines.predecessor(row) === 0 || runs.hasTrait(row, Trait.PARENT) ? undefined : 'held',
   reason: ({ runs, lines }, _owner, row) => (runs.hasPlace(row, Place.HELD) ? lines.waitReason(row) : undefined),
   blockers: ({ lines }, _owner, row, { shard }) => one(shard, lines.waitReason(row)?.run ?? -1),
   eachDue: ({ lines }, _owner, visit) => lines.eachNext((row) => visit(row, 1)),
@@ -31,8 +29,6 @@ export const debounceHold: Hold = {
   label: 'order',
   firstRuns: ({ debounces }) => debounces.seconds(),
   stages: Stage.EARLY,
-  keeps: ({ runs, debounces }, row) =>
-    debounces.predecessor(row) === 0 || runs.hasTrait(row, Trait.PARENT) ? undefined : 'set aside',
   reason({ runs, debounces }, _owner, row) {
     const key = debounces.keyOf(row);
     if (key === undefined || runs.state.get(row) !== taskd.RunState.SCHEDULED || runs.hasPlace(row, Place.HELD))
@@ -53,7 +49,6 @@ export const jobTurnHold: Hold = {
     for (const job of jobs.all()) yield job.parked?.head ?? 0;
   },
   stages: Stage.EARLY,
-  keeps: ({ runs }, row) => (runs.hasFlag(row, Flag.PARKED) ? 'set aside' : undefined),
   reason: ({ runs, jobs }, _owner, row) =>
     runs.hasFlag(row, Flag.PARKED) ? { code: 'jobTurn', run: jobs.at(runs.job.get(row)).turn } : undefined,
   blockers({ runs, jobs }, _owner, row, { shard }) {
@@ -68,13 +63,6 @@ export const windDownHold: Hold = {
   label: 'order',
   firstRuns: ({ windDowns }) => windDowns.held.keys(),
   stages: Stage.EARLY,
-  keeps({ runs, gates, windDowns }, row) {
-    if (!windDowns.hold(row)) return undefined;
-    // Its delay is over, so a new owner must set no timer for it.
-    runs.waitsSince.set(row, 0);
-    gates.release(row);
-    return 'held';
-  },
   reason({ windDowns }, _owner, row) {
     const windDown = windDowns.held.get(row);
     return windDown && windDownReason(windDowns, windDown);
@@ -100,8 +88,6 @@ export function windDownReason(windDowns: WindDowns, windDown: WindDown): OwnRea
 /** The children of a cancelled run that is between two attempts. Within an attempt, it is suspended: see steps/children.ts. */
 export const childrenHold: Hold = {
   stages: Stage.EARLY,
-  keeps: ({ runs, journals, rules }, row) =>
-    runs.compensates(row) && journals.hasStoppingChildren(row) && rules >= replayRulesUndo ? 'held' : undefined,
   reason: ({ journals }, _owner, row) => (journals.hasStoppingChildren(row) ? { code: 'childrenStop' } : undefined),
   blockers: (state, _owner, row, { shard }) =>
     state.runs.compensates(row) && state.journals.hasStoppingChildren(row)
@@ -112,11 +98,6 @@ export const childrenHold: Hold = {
 /** See runs/part-group.ts. */
 export const partsHold: Hold = {
   stages: Stage.EARLY,
-  keeps({ runs, relations }, row) {
-    if (!runs.hasTrait(row, Trait.PARENT)) return undefined;
-    relations.undecided.add(row);
-    return 'held';
-  },
   reason: (state, owner, row) =>
     state.runs.hasTrait(row, Trait.PARENT) && state.runs.hasPlace(row, Place.HELD)
       ? partsReason(state, owner, row)

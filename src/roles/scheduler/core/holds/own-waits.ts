@@ -7,7 +7,8 @@ import type { Owner } from '../owner.js';
 import type { ShardState, Tables } from '../shard-state.js';
 import type { ReadonlyJournal, Wait } from '../steps/journal.js';
 import type { Mismatch } from '../steps/mismatch.js';
-import { type Blockers, childOf, childrenBlockers, noBlockers, type RunAddress, type Search } from './blockers.js';
+import { childOf, type RunAddress } from '../steps/run-address.js';
+import { type Blockers, childrenBlockers, noBlockers, type Search } from './blockers.js';
 import { type Hold, Stage } from './hold.js';
 import { appBlockers, budgetBlockers, paymentBlockers } from './limit-blockers.js';
 

@@ -7,7 +7,8 @@ import type { Budget, Charge } from '../budgets/budget.js';
 import type { Payment } from '../budgets/payments.js';
 import type { Owner } from '../owner.js';
 import type { ShardState, Tables } from '../shard-state.js';
-import type { KnownWaiters, RunAddress, Share, ToldWait } from './blockers.js';
+import type { RunAddress } from '../steps/run-address.js';
+import type { KnownWaiters, Share, ToldWait } from './blockers.js';
 
 /** The waiters of all shards at one moment. */
 export class Waiters implements KnownWaiters {

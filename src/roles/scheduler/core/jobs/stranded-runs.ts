@@ -2,8 +2,8 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import type { Owner } from '../owner.js';
 import type { Tables } from '../shard-state.js';
-import { isRevisable, liveRowsOf, revisedQueue } from './job-changes.js';
 import type { Job } from './job-table.js';
+import { isRevisable, liveRowsOf, revisedQueue } from './revisions.js';
 
 const { RecordType, RunState } = taskd;
 const checkMs = 1_000;

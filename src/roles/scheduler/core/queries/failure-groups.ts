@@ -4,26 +4,18 @@
  */
 import { murmur2 } from '../../../../base/murmur2.js';
 import type { Sliced } from '../../../../base/sliced.js';
-import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { App } from '../dispatch/ready-queue.js';
 import type { Tables } from '../shard-state.js';
 import { errorPattern } from './error-pattern.js';
+import type { RunError } from './run-error.js';
+import { errorOffsetOf } from './run-error.js';
 
-const { RunState, StepKind } = taskd;
-/** In `RunTable.failure`: the run is suspended, and none of its steps waits for a retry. That saves unpacking it again. */
-const isFine = -1;
 /** Limits the groups of waiting runs while they are counted. Errors that have nothing in common make one each. */
 const retryGroupsMax = 10_000;
 /** Limits the different texts that are counted in a group. */
 const textsMax = 50;
 /** Errors that are equal up to this length are one text. */
 export const shownLengthMax = 300;
-
-/** A run, and the offset of the record that has its latest error. */
-export interface RunError {
-  readonly run: number;
-  readonly at: number;
-}
 
 /** The runs of a group whose errors have the same text. */
 export interface ErrorText {
@@ -67,26 +59,6 @@ export interface Tally {
 }
 
 const utf8 = new TextEncoder();
-
-/**
- * Returns the offset of the record with the run's latest error, if the run is a dead letter, or waits for another attempt
- * or for another try of a step or a late branch. Otherwise returns -1.
- */
-export function errorOffsetOf({ runs, journals }: Tables<'runs' | 'journals'>, row: number): number {
-  if (runs.isDeadLetter(row)) return runs.cause.get(row);
-  if (!runs.isWaiting(row) || runs.isErased(row)) return -1;
-  if (!journals.isSuspended(row)) {
-    const hasFailed =
-      runs.state.get(row) === RunState.RETRY_WAIT || (runs.attempts.get(row) > 0 && !journals.isResumed(row));
-    return hasFailed ? runs.cause.get(row) : -1;
-  }
-  if (runs.failure.get(row) === isFine) return -1;
-  const { waits, late } = journals.of(row)!;
-  if (late?.errorAt !== undefined) return late.errorAt;
-  const retry = [...(waits?.values() ?? [])].findLast(({ kind }) => kind === StepKind.STEP_KIND_RETRY);
-  if (retry === undefined) runs.failure.set(row, isFine);
-  return retry?.id ?? -1;
-}
 
 type State = Tables<'runs' | 'queues' | 'jobs' | 'deadLetters' | 'journals'>;
 

@@ -9,7 +9,7 @@ import { Flag } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
 import type { Backlogs, Blockage } from './backlogs.js';
 import { processorDemand, unsplitRuns } from './demand.js';
-import { errorOffsetOf } from './failure-groups.js';
+import { errorOffsetOf } from './run-error.js';
 
 const { RunState } = taskd;
 const noHistograms = { waits: [], durations: [], earlierDurations: [] };

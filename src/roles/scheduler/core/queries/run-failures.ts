@@ -2,7 +2,7 @@
 import type { Job } from '../jobs/job-table.js';
 import { Flag, Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
-import { errorOffsetOf, type RunError } from './failure-groups.js';
+import { errorOffsetOf, type RunError } from './run-error.js';
 
 /** One failure is what retries are for. */
 const failuresMin = 2;

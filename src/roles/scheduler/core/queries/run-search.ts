@@ -14,7 +14,7 @@ import { comparePositions, mergedRows, type Position, positionOf } from '../runs
 import { phaseOf } from '../runs/run-phase.js';
 import type { Tables } from '../shard-state.js';
 import { WantedSignal } from '../steps/wanted-signal.js';
-import { errorOffsetOf } from './failure-groups.js';
+import { errorOffsetOf } from './run-error.js';
 import type { RunSnapshot } from './snapshots.js';
 import type { Views } from './views.js';
 

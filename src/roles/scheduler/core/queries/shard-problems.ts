@@ -13,9 +13,9 @@ import type { Dependencies } from '../jobs/dependencies.js';
 import type { Job } from '../jobs/job-table.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
-import type { RunError } from './failure-groups.js';
 import type { Finding } from './finding.js';
 import { jobProblem } from './job-problem.js';
+import type { RunError } from './run-error.js';
 import { isLastRunDead, repeatedFailureOf, undoFailureOf } from './run-failures.js';
 import { scheduleProblem } from './schedule-problem.js';
 

@@ -1,11 +1,12 @@
 import type { Charge } from '../budgets/budget.js';
 import type { ReadyQueue } from '../dispatch/ready-queue.js';
 import { offers, type Session, type SessionInfo } from '../dispatch/session.js';
-import { type Blockers, childOf, type RunAddress, type Search, type ToldWait } from '../holds/blockers.js';
+import { type Blockers, type Search, type ToldWait } from '../holds/blockers.js';
 import { blockersOf } from '../holds/holds.js';
 import type { Waiters } from '../holds/waiters.js';
 import type { Owner } from '../owner.js';
 import type { ShardState } from '../shard-state.js';
+import { childOf, type RunAddress } from '../steps/run-address.js';
 
 /** What a live run needs in order to end. */
 export interface Needs {

@@ -10,8 +10,8 @@ import {
 import { attemptsDefault, ladderDefaultMs } from '../../../../model/retry-defaults.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../storage/batch/record.js';
-import { isAwaitable } from '../budgets/payment-rules.js';
 import type { ReportFields } from '../hot-records.js';
+import { isAwaitable } from '../hot-records.js';
 import type { ShardState } from '../shard-state.js';
 import type { Children } from '../steps/children.js';
 import { mismatchIn } from '../steps/mismatch.js';

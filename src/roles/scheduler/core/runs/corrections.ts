@@ -5,7 +5,7 @@ import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../mo
 import { replayRulesTasks } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Tables } from '../shard-state.js';
-import { isHalfUndone } from '../steps/handover.js';
+import { isHalfUndone } from '../stops/stored-stop.js';
 import { Trait } from './run-table.js';
 
 export interface Correction {

@@ -1,14 +1,13 @@
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { requirementsOf } from '../dispatch/requirements.js';
-import type { Keeping } from '../holds/hold.js';
-import { keepDue } from '../holds/holds.js';
 import { JobTurns } from '../jobs/job-turns.js';
 import type { ShardState } from '../shard-state.js';
+import { type Keeping, keepDue } from './keepers.js';
 import { Flag, Place } from './run-table.js';
 
 const { RunState } = taskd;
 
-/** Moves a run from its due time, past the holds that keep due runs (see holds/holds.ts), to its gate or its ready queue. */
+/** Moves a run from its due time, past the runs that it must wait for (see keepers.ts), to its gate or its ready queue. */
 export class RunWaiting {
   readonly turns: JobTurns;
   readonly #state: ShardState;

@@ -3,8 +3,7 @@
 import type { ByteInterner } from '../../../../base/byte-interner.js';
 import { sameBytes } from '../../../../base/bytes.js';
 import { ErrorCode } from '../../../../base/errors.js';
-import { NumberList } from '../../../../base/number-list.js';
-import { eachBelow, eachOf, type Sliced } from '../../../../base/sliced.js';
+import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { FrozenSection } from '../checkpoints/frozen-section.js';
 import { packNumbers, unpackNumbers, unpackNumbersInto } from '../checkpoints/packed-numbers.js';
@@ -88,17 +87,6 @@ export function runSection(state: LinkedTables & Tables<'debounces'>): FrozenSec
     restore: (packed, loading) => restoreRuns(state, packed, loading),
     weight: () => runs.size + runs.policies.size,
   };
-}
-
-/** Returns the ids of the chosen runs, highest first. */
-export function* newestFirst(runs: RunTable, isChosen: (row: number) => boolean): Sliced<NumberList> {
-  const rows = yield* runs.rowsById();
-  const ids = new NumberList();
-  yield* eachBelow(rows.length, (i) => {
-    const row = rows[rows.length - 1 - i]!;
-    if (isChosen(row)) ids.push(runs.id.get(row));
-  });
-  return ids;
 }
 
 /** In a checkpoint, two traits that only runs without a job have share their bits with two of jobs' runs. */

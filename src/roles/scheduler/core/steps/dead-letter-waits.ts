@@ -7,10 +7,10 @@ import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { compensationMsMax } from '../../../../model/steps.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Decisions } from '../decisions.js';
-import { childOf, type RunAddress } from '../holds/blockers.js';
 import type { Tables } from '../shard-state.js';
 import type { NamedTimers } from '../timers/timer-sets.js';
 import type { Timers } from '../timers/timers.js';
+import { childrenOf, type RunAddress } from './run-address.js';
 import type { WindDown } from './wind-downs.js';
 
 const lookAgainMsMin = 20;
@@ -33,12 +33,6 @@ export function workOf(state: Facts, run: number): Work {
   const waits = [...(journals.of(row)!.waits?.values() ?? [])];
   const isBusy = journals.awaitsChildren(row) || waits.some(({ kind }) => kind === taskd.StepKind.STEP_KIND_RETRY);
   return isBusy ? 'busy' : childrenOf(state, row);
-}
-
-/** The children of the run's open calls. */
-export function childrenOf(state: Tables<'journals' | 'calls'>, row: number): RunAddress[] {
-  const waits = [...(state.journals.of(row)?.waits?.keys() ?? [])];
-  return waits.filter((id) => state.calls.open.has(id)).map((id) => childOf(state, -1, id));
 }
 
 type State = Facts & Tables<'windDowns' | 'ownership' | 'ageMs' | 'skipsTime'>;

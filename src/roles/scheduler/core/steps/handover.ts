@@ -3,7 +3,8 @@ import { replayRulesConversations, replayRulesDeploys, replayRulesUndo } from '.
 import type { Tables } from '../shard-state.js';
 import { isUndoing, notStopped } from '../stops/run-stop.js';
 import { StopFact } from '../stops/stop-facts.js';
-import { stopOf, storeStop } from '../stops/stored-stop.js';
+import { storeStop } from '../stops/stop-writer.js';
+import { isHalfUndone, stopOf } from '../stops/stored-stop.js';
 import type { Children } from './children.js';
 import type { Journal, ReadonlyJournal } from './journal.js';
 import { dropSteps, stepsCancelledBy, stepsToRedo, stepsWith } from './rewind.js';
@@ -20,11 +21,6 @@ interface Rewind {
   readonly wasUndone?: boolean;
   /** The names of the calls that get new children even if the origin stays. */
   readonly renewed?: readonly string[];
-}
-
-/** True for a dead letter whose replay only goes on undoing its marked steps. */
-export function isHalfUndone(state: Tables<'runs' | 'journals' | 'stopFacts'>, dead: number): boolean {
-  return stopOf(state, dead).stage === 'undoing' && state.journals.hasMarks(dead);
 }
 
 /** Returns why the dead letter's undoing forbids this replay, or ''. */

@@ -5,8 +5,8 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { ReportFields } from '../hot-records.js';
 import { IncompleteUndos } from '../runs/incomplete-undos.js';
 import type { ShardState, Tables } from '../shard-state.js';
-import { childrenOf } from '../steps/dead-letter-waits.js';
 import type { Journal } from '../steps/journal.js';
+import { childrenOf } from '../steps/run-address.js';
 import { hasUndos, leftByChildren } from './child-work.js';
 import { keepsEarlierRules } from './kept-rules.js';
 import { isUndoing, type RunStop } from './run-stop.js';
@@ -105,13 +105,6 @@ function noteIncompleteUndo(
   const { app, processor } = queues.of(row);
   const job = jobs.nameAt(runs.job.get(row));
   (app.incompleteUndos ??= new IncompleteUndos()).add({ run: runs.id.get(row), job, processor, causeAt, appendMs });
-}
-
-/** True if an erased run that still stops its attempt leaves work behind. It can store no further step. */
-export function isCutOffByErasure({ runs, journals }: Tables<'runs' | 'journals'>, row: number): boolean {
-  if (!runs.isErased(row) || !runs.isLive(row)) return false;
-  if (journals.hasMarks(row)) return journals.of(row)!.marks!.left(false) !== '';
-  return journals.hasEntries(row) || journals.facts.restarts(row) > 0;
 }
 
 /**

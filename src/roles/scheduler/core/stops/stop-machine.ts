@@ -15,7 +15,8 @@ import { isForcedCancel } from './earlier-rules.js';
 import type { Ending } from './left-work.js';
 import { endState, nextStop, type Position, type RunStop, type StopEvent } from './run-stop.js';
 import { StopFact } from './stop-facts.js';
-import { stopOf, storeStop } from './stored-stop.js';
+import { storeStop } from './stop-writer.js';
+import { stopOf } from './stored-stop.js';
 
 const { RunState } = taskd;
 

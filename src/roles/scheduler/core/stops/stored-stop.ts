@@ -1,11 +1,11 @@
-/** Reads and writes a run's `RunStop`. Checkpoints have it as bits in several columns. */
+/** Reads a run's `RunStop`. Checkpoints have it as bits in several columns. */
 import { MarkState } from '../../../../model/marks.js';
-import { replayRulesOutcomes, replayRulesUndo } from '../../../../model/replay-rules.js';
+import { replayRulesOutcomes } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { PartGroup } from '../runs/part-group.js';
 import { Trait } from '../runs/run-table.js';
 import type { Tables } from '../shard-state.js';
-import { endState, isUndoing, notStopped, type RunStop } from './run-stop.js';
+import { endState, notStopped, type RunStop } from './run-stop.js';
 import { StopFact } from './stop-facts.js';
 
 const { RunState } = taskd;
@@ -28,21 +28,6 @@ export function stopOf({ runs, journals, stopFacts }: State, row: number): RunSt
   return { cause, isForced, stage, isByOthers, isHurried };
 }
 
-/** The stages `stopping` and `cut off` also need the state CANCELLING, which their effects set. */
-export function storeStop(
-  state: Tables<'runs' | 'stopFacts' | 'compensations' | 'rules'>,
-  row: number,
-  stop: RunStop,
-): void {
-  const { runs, stopFacts, compensations, rules } = state;
-  if (stop.isForced) runs.setTrait(row, Trait.FINAL_CANCEL);
-  if (isUndoing(stop) && !runs.compensates(row)) compensations.add(row);
-  if (stop.cause === 'deadline') stopFacts.add(row, StopFact.OVERDUE);
-  if (stop.isHurried) stopFacts.add(row, StopFact.LATE);
-  if (stop.isByOthers && rules >= replayRulesUndo) stopFacts.add(row, StopFact.BY_OTHERS);
-  else stopFacts.remove(row, StopFact.BY_OTHERS);
-}
-
 /** True if the run is executed again to undo its marked steps. */
 export function isUndoingMarks({ runs, journals }: Tables<'runs' | 'journals'>, row: number): boolean {
   return runs.compensates(row) && journals.hasMarks(row);
@@ -59,4 +44,9 @@ export function undoneState(state: State, row: number): taskd.RunState {
 /** See `RunJoined.is_overdue`. */
 export function joinsOverdue(state: State & Tables<'rules'>, parent: number, { isCancelled }: PartGroup): boolean {
   return isCancelled && state.rules >= replayRulesOutcomes && endState(stopOf(state, parent)) === RunState.TIMED_OUT;
+}
+
+/** True for a dead letter whose replay only goes on undoing its marked steps. */
+export function isHalfUndone(state: Tables<'runs' | 'journals' | 'stopFacts'>, dead: number): boolean {
+  return stopOf(state, dead).stage === 'undoing' && state.journals.hasMarks(dead);
 }

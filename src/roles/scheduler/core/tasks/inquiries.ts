@@ -14,8 +14,8 @@ import type { Session } from '../dispatch/session.js';
 import type { Owner } from '../owner.js';
 import { keyConflict } from '../runs/key-conflict.js';
 import type { ShardState } from '../shard-state.js';
+import { computedProblem, keyHolder } from './computed-settings.js';
 import { computedBits, lackedBits } from './fixed-settings.js';
-import { computedProblem, keyHolder } from './run-preparer.js';
 import type { TaskEntry } from './task-table.js';
 
 /** Maximum number of open requests of a session. */

@@ -5,7 +5,7 @@ import { catalogue, isSet } from '../../../../model/setting-catalogue.js';
 import { Bit, isOwn } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Job } from '../jobs/job-table.js';
-import { changeSpec } from '../runs/retry-policy.js';
+import type { RunSpec } from '../runs/retry-policy.js';
 import type { Tables } from '../shard-state.js';
 import { type LimitState, limitsOf } from './applied-limits.js';
 import { followedSpec, removedBits } from './attempt-settings.js';
@@ -94,17 +94,17 @@ export function policyForRun(state: State, row: number, job: Job): taskd.RunPoli
   return policy;
 }
 
-/** Call this when the run has taken the settings with these bits from `policyForRun`. Replay rules 28 or later. */
-export function takeOrigins(state: State, row: number, job: Job, bits: number): void {
+/** How a run's spec changes when it takes the settings with these bits from `policyForRun`. Replay rules 28 or later. */
+export function takenOrigins(state: State, row: number, job: Job, bits: number): Partial<RunSpec> {
   const { runs, specs } = state;
   const [ofRun, ofJob] = [specs.at(runs.spec.get(row)), specs.at(job.spec)];
   const taken = bits & ~keptBits(state, row, job);
   const inherited = (ofRun.inherited & ~taken) | (ofJob.inherited & taken);
-  changeSpec(state, row, {
+  return {
     inherited,
     explicit: (ofRun.explicit & ~taken) | (ofJob.explicit & taken),
     outdated: ofRun.outdated & inherited,
     waivable: ofRun.waivable & ~taken,
     ownUses: inherited & Bit.uses ? namesOf(ownUsesIn(jobPolicyOf(state, job).uses, ofJob)) : [],
-  });
+  };
 }

@@ -1,29 +1,20 @@
-/**
- * Replay adds the constants among a task's fixed settings when it creates a run. If the run still lacks some, it gets
- * no lease until the owner has written its RunPrepared. Other arguments make the computed settings `outdated`.
- *
- * A run that ends unprepared gets a lack label (model/lack-labels.ts). It isn't prepared later, because the history has
- * its entry already.
- */
-import { usesProblem } from '../../../../model/budget-rules.js';
 import { type LabelList, labelValue } from '../../../../model/labels.js';
-import { type Computable, lackLabelOf } from '../../../../model/lack-labels.js';
-import { labelsProblem, lengthProblem, runKeyBytesMax } from '../../../../model/policy-rules.js';
+import { lackLabelOf } from '../../../../model/lack-labels.js';
 import { replayRulesDeclarations, replayRulesDefaults, replayRulesOutcomes } from '../../../../model/replay-rules.js';
 import { Bit } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { routeOf } from '../dispatch/route.js';
 import type { Job } from '../jobs/job-table.js';
+import { cancelSubmittedRivals } from '../runs/cancel-rivals.js';
 import { attemptBits, changeSpec, type RunSpec } from '../runs/retry-policy.js';
-import { cancelSubmittedRivals } from '../runs/rivals.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { Flag, Place, Trait } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
+import { computedProblem, keyHolder } from './computed-settings.js';
 import {
   type Computed,
   computableBits,
   computedBits,
-  type FixedState,
   fixedBits,
   fixedLabels,
   fixedPolicy,
@@ -48,22 +39,6 @@ import type { TaskEntry } from './task-table.js';
 const { RunState } = taskd;
 /** These concern a parent together with its parts. */
 const wholeBits = partsBits | Bit.ordered | Bit.finishWithinMs;
-
-/** Returns what is wrong with the values that a worker has computed, or ''. */
-export function computedProblem(values: Partial<Pick<taskd.RunPrepared, Computable>>): string {
-  const { key = '', labels = [], uses = [], idempotencyKey = '' } = values;
-  return (
-    lengthProblem('key', key, runKeyBytesMax) ||
-    lengthProblem('idempotencyKey', idempotencyKey, runKeyBytesMax) ||
-    labelsProblem(labels) ||
-    usesProblem(uses)
-  );
-}
-
-/** The run that had the idempotency key when the run in `row` was submitted, or has taken it since. */
-export function keyHolder({ runs, queues }: FixedState, row: number, key: string): number | undefined {
-  return key === '' ? undefined : queues.of(row).app.idempotencyKeys?.find(key, runs.created.get(row));
-}
 
 /** Replay's part in preparations: gives runs their task's fixed settings. See fixed-settings.ts and preparations.ts. */
 export class RunPreparer {
