@@ -21,6 +21,8 @@ const GENERATED = 'src/net/wire/generated';
 const METHODS = 'proto/methods.proto';
 const CATALOGUE = 'src/model/setting-catalogue.ts';
 const SETTING_TYPES = 'src/model/generated';
+const RECORDS = 'src/roles/scheduler/core/records';
+const GROWTHS = 'src/model/generated';
 const ANSWERS = 'src/model/answers';
 const ANSWER_TYPES = 'src/model/generated/answers';
 const CONSOLE = 'src/admin/console';
@@ -141,6 +143,10 @@ async function build(folders) {
     .flatMap(filesIn)
     .filter((path) => /(?<!\.d)\.ts$/.test(path) && !path.startsWith(`${CONSOLE}/`));
   await state.update(Object.fromEntries(sources.map((path) => [path, hash([path], compiler)])), compile);
+
+  const growths = hash([...filesIn(RECORDS), 'scripts/build-steps/growths.cjs']);
+  if (!existsSync(`${GROWTHS}/growths.d.ts`)) state.forget(['growths']);
+  await state.update({ growths }, () => require('./build-steps/growths.cjs').buildGrowths(RECORDS, GROWTHS));
 
   const bundles = hash(
     [...filesIn('src'), ...filesIn('scripts/build-steps'), 'package.json', 'package-lock.json'],

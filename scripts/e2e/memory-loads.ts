@@ -7,7 +7,7 @@ import { ErrorCode, isTaskdError } from '../../src/base/errors.js';
 import type { TaskdClient } from '../../src/client/client.js';
 import { outcomesOf } from '../../src/client/jobs/submit-outcomes.js';
 import type { TaskSettings } from '../../src/model/declared-task.js';
-import type { GrowingType } from '../../src/model/state-growth.js';
+import type { growths } from '../../src/model/generated/growths.js';
 import { type ProcessorContext, Throttled, task, type WorkerOptions } from '../../src/worker/worker.js';
 import { until } from '../support/until.js';
 
@@ -68,6 +68,9 @@ const replays: Load = {
     return letter && client.dead.replay(letter.id);
   },
 };
+
+/** The names of the record types that make the schedulers' memory grow. */
+type GrowingType = keyof typeof growths | 'APP_BIND';
 
 export const loads: Record<GrowingType, Load> = {
   RUN_SUBMIT: {

@@ -28,7 +28,7 @@ export const fullDiskMutants: MutantList = {
         [`${shard}/shard-driver.js`, 'if (waiting >= 0)', 'if (false)'],
       ],
     },
-    without('ended runs are forgotten', `${core}/replayer.js`, 'yield* this.runs.memory.forgotten(message);', ';'),
+    without('ended runs are forgotten', `${core}/records/erasure-records.js`, 'yield* runs.memory.forgotten(message);', ';'),
     without(
       'a step keeps the copies of earlier steps',
       `${core}/checkpoints/log-space.js`,

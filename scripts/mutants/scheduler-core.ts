@@ -20,11 +20,11 @@ const leasedWaits: Edit = [
 const leasedAttempt: Edit = [leasing, 'runs.attempts.get(row) + 1 !== fields.attempt', 'false'];
 const leasedLost: Edit = [leasing, 'runs.lost.get(row) !== fields.lost', 'false'];
 const leaseToken: Edit = [leasing, 'runs.isLeased(row) && runs.lease.get(row) === token', 'runs.isLeased(row)'];
-const leasedEpoch: Edit = [replayer, 'fields.epoch !== this.#state.ownership.epoch', 'false'];
+const leasedEpoch: Edit = ['roles/scheduler/core/records/lease-records.js', 'fields.epoch !== state.ownership.epoch', 'false'];
 const otherEpoch: Edit = [
   replayer,
-  'this.#decisionOnRun(taskd.LeaseBegun, value);',
-  'tryDecode(taskd.LeaseBegun, value); if (message) this.target.decidedRun = message.run;',
+  "row.writer === 'owner' &&",
+  "row.writer === 'owner' && !('token' in message && row.rules === 1) &&",
 ];
 const freshPing: Edit = [leases, 'ping.arrivedMs > beganMs', 'false'];
 const freshClaim: Edit = [leases, 'arrivedMs > beganMs || isBehind', 'isBehind'];
@@ -68,7 +68,7 @@ export const schedulerCoreMutants: MutantList = {
     },
     {
       name: 'an Acquire has a higher generation',
-      edits: [[replayer, 'message.generation !== ownership.generation + 1', 'false']],
+      edits: [['roles/scheduler/core/records/shard-records.js', 'message.generation !== ownership.generation + 1', 'false']],
     },
     {
       name: 'a ping is answered after a check of the log that began later',

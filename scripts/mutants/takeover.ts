@@ -31,13 +31,13 @@ export const takeoverMutants: MutantList = {
     {
       name: 'decisions of an earlier owner have no effect',
       edits: [
-        ['roles/scheduler/core/replayer.js', 'fields.epoch !== this.#state.ownership.epoch', 'false'],
-        ['roles/scheduler/core/replayer.js', 'message?.epoch === this.#state.ownership.epoch', 'true'],
+        ['roles/scheduler/core/records/lease-records.js', 'fields.epoch !== state.ownership.epoch', 'false'],
+        ['roles/scheduler/core/replayer.js', 'message.epoch !== this.#state.ownership.epoch', 'false'],
       ],
     },
     {
       name: 'an Acquire needs a higher generation',
-      edits: [['roles/scheduler/core/replayer.js', 'message.generation !== ownership.generation + 1', 'false']],
+      edits: [['roles/scheduler/core/records/shard-records.js', 'message.generation !== ownership.generation + 1', 'false']],
     },
     {
       name: 'after a takeover, leases have their full time again',

@@ -13,6 +13,7 @@ import { RecordError, readRecords, type StoredRecord } from '../../storage/batch
 import type { AppDirectory } from './apps/app-directory.js';
 import { needsAuthor } from './audit/authors.js';
 import { noBytes, tryDecode } from './core/hot-records.js';
+import { permittedRowOf } from './core/records/record-types.js';
 import type { ShardCore } from './core/shard-core.js';
 
 const { RecordType } = taskd;
@@ -48,43 +49,6 @@ export function checkMayResolve({ app, verb }: taskd.ResolveAppRequest, peer: Pe
 export function mayCreateApp(app: string, { principal }: Peer): boolean {
   return principal === undefined || principal.may('submit', app) || principal.may('work', app);
 }
-
-interface Rule {
-  readonly verb: Verb;
-  /**
-   * Finds the app or the run that a record is about. It must decode the whole record, because Protobuf allows a field
-   * to appear twice and uses the last value. If it stopped at the first id, a client could send an allowed
-   * id followed by a forbidden one, and replay would use the forbidden id.
-   */
-  readonly codec: { decode(value: Uint8Array): { readonly appId?: number | null; readonly run?: number } };
-}
-
-const clientRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
-  [RecordType.RUN_SUBMIT, { verb: 'submit', codec: taskd.RunSubmit }],
-  [RecordType.OUTBOX_RELEASE, { verb: 'submit', codec: taskd.OutboxRelease }],
-  [RecordType.JOB_RUN, { verb: 'submit', codec: taskd.JobRun }],
-  [RecordType.RUN_CANCEL, { verb: 'submit', codec: taskd.RunCancel }],
-  [RecordType.RUN_HURRY, { verb: 'submit', codec: taskd.RunHurry }],
-  [RecordType.RUN_REPLAY, { verb: 'submit', codec: taskd.RunReplay }],
-  [RecordType.RUN_SIGNAL, { verb: 'submit', codec: taskd.RunSignal }],
-  [RecordType.JOB_PUT, { verb: 'manage', codec: taskd.JobPut }],
-  [RecordType.JOBS_PROPOSED, { verb: 'manage', codec: taskd.JobsProposed }],
-  [RecordType.JOB_PAUSE, { verb: 'manage', codec: taskd.JobPause }],
-  [RecordType.JOB_RESUME, { verb: 'manage', codec: taskd.JobResume }],
-  [RecordType.JOB_DELETE, { verb: 'manage', codec: taskd.JobDelete }],
-  [RecordType.APP_LIMITS, { verb: 'manage', codec: taskd.AppLimits }],
-  [RecordType.APP_PAUSE, { verb: 'manage', codec: taskd.AppPause }],
-  [RecordType.WORKER_PAUSE, { verb: 'manage', codec: taskd.WorkerPause }],
-  [RecordType.CALENDAR_PUT, { verb: 'manage', codec: taskd.CalendarPut }],
-  [RecordType.BUDGET_PUT, { verb: 'manage', codec: taskd.BudgetPut }],
-  [RecordType.APP_DELETE, { verb: 'manage', codec: taskd.AppDelete }],
-  [RecordType.RUN_DISCARD, { verb: 'manage', codec: taskd.RunDiscard }],
-  [RecordType.RUN_ERASE, { verb: 'manage', codec: taskd.RunErase }],
-  [RecordType.APP_RETENTION, { verb: 'manage', codec: taskd.AppRetention }],
-]);
-const workerRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
-  [RecordType.RUN_REPORT, { verb: 'work', codec: taskd.RunReport }],
-]);
 
 /**
  * Checks the records that one request wants to store in a shard's log. Caches each permission that it has confirmed for
@@ -133,18 +97,19 @@ export class CommandCheck {
       for (const appId of this.#core.views.appsRenewedBy(value)) this.#demand('work', appId);
       return;
     }
-    const rule = (writer === BatchClass.WORKER ? workerRules : clientRules).get(type);
-    if (rule === undefined || writer === BatchClass.OWNER) {
+    const row = writer === BatchClass.OWNER ? undefined : permittedRowOf(type, writer);
+    if (row?.right === undefined)
       throw this.#principal.forbidden(`a record of type ${type} and class ${writer}`, 'node');
-    }
-    const about = tryDecode(rule.codec, value);
+    // Decode the whole record, because Protobuf allows a field to appear twice and uses the last value. Otherwise a client
+    // could send an allowed id followed by a forbidden one, and replay would use the forbidden id.
+    const about = tryDecode(row.codec, value);
     if (about === undefined) throw malformed(`a record of type ${type} can't be decoded`);
     // A shard with old data keeps its rules until it is acquired. They would ignore the app, and give the signal to `run`.
     if (type === RecordType.RUN_SIGNAL && about.appId != null && this.#core.rules < replayRulesMailbox)
       throw notReady('the shard has no owner yet: try again', 1_000);
     const appId = about.appId ?? this.#appOf(about.run ?? 0);
-    if (appId === undefined) this.#demandAnyApp(rule.verb);
-    else this.#demand(rule.verb, appId);
+    if (appId === undefined) this.#demandAnyApp(row.right);
+    else this.#demand(row.right, appId);
   }
 
   /** Records that concern no app have no effect. They still take space, so a token that may only read can't store them. */

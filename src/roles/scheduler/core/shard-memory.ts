@@ -1,20 +1,18 @@
 import { replayRulesDefaults } from '../../../model/replay-rules.js';
 import type { TypedRecord } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { addAppBytes, sample, type WeighedState } from './app-bytes.js';
+import { addAppBytes, sample } from './app-bytes.js';
 import { noBytes, tryDecode } from './hot-records.js';
-import type { Tables } from './shard-state.js';
-import { awaitsSignal, keyHolder } from './steps/signals.js';
+import { rowOf } from './records/record-types.js';
+import type { ShardState } from './shard-state.js';
 
-const { RecordType, RunState } = taskd;
+const { RunState } = taskd;
 const liveStates = [RunState.SCHEDULED, RunState.READY, RunState.RETRY_WAIT, RunState.RUNNING, RunState.CANCELLING];
 
 /** About the size of a row of the run table whose run has ended. */
 const rowBytes = 100;
 /** Fewer ended runs are not worth forgetting. Each KiB of a journal counts as one more. */
 const endedRunsMin = 256;
-/** An operator can always pause this many processors of an app, and as many workers. */
-const fewPauses = 8;
 
 /**
  * A smaller backlog is not what fills the memory. Refusing runs would free nothing, and so would never end. When the
@@ -26,13 +24,11 @@ const sampledKeysMax = 32_768;
 /** More than the ended runs that a shard keeps, without bursts. */
 const weighedRunsMax = 250_000;
 
-type State = WeighedState & Tables<'ended' | 'relations' | 'rules'>;
-
 /** What a shard keeps in memory, and what it can give up. */
 export class ShardMemory {
-  readonly #state: State;
+  readonly #state: ShardState;
 
-  constructor(state: State) {
+  constructor(state: ShardState) {
     this.#state = state;
   }
 
@@ -100,69 +96,19 @@ export class ShardMemory {
     addAppBytes(this.#state, size && Math.min(1, this.#heldKeys(wallMs) / size), bytesByApp);
   }
 
-  /** The app of the run that a RunReplay or a RunSignal names, if the shard has that run. */
+  /** The app of the run that a client's record names, if it names one that the shard has. */
   appOfRunIn({ type, value = noBytes }: TypedRecord): number | undefined {
     const { queues, journals } = this.#state;
-    if (type !== RecordType.RUN_REPLAY && type !== RecordType.RUN_SIGNAL) return undefined;
-    const named =
-      type === RecordType.RUN_REPLAY ? tryDecode(taskd.RunReplay, value) : tryDecode(taskd.RunSignal, value);
-    const row = named === undefined ? 0 : journals.rowFor(named.run);
+    const run = tryDecode(rowOf(type)!.codec, value)?.run;
+    const row = run === undefined ? 0 : journals.rowFor(run);
     return row === 0 ? undefined : queues.of(row).app.id;
   }
 
-  /** True if a client's addition removes something, or takes the place of something that is as large. */
+  /** Asks the row of a client's addition. A malformed one takes no place, because replay refuses it. */
   hasPlaceFor({ type, value = noBytes }: TypedRecord): boolean {
-    const { queues, jobs, journals } = this.#state;
-    const replacesAsMuch = (appId: number, put: taskd.JobPut): boolean =>
-      put.arguments.length <= (jobs.find(appId, put.name)?.argumentsBytes ?? -1);
-    switch (type) {
-      case RecordType.RUN_SIGNAL: {
-        const signal = tryDecode(taskd.RunSignal, value);
-        if (!signal) return true;
-        const run = signal.appId == null ? signal.run : keyHolder(this.#state, signal, Number.POSITIVE_INFINITY);
-        return run !== undefined && awaitsSignal(journals.of(journals.rowFor(run)), signal);
-      }
-      case RecordType.JOB_PUT: {
-        const put = tryDecode(taskd.JobPut, value);
-        return !put || replacesAsMuch(put.appId, put);
-      }
-      case RecordType.JOBS_PROPOSED: {
-        const batch = tryDecode(taskd.JobsProposed, value);
-        return !batch || batch.puts.every((put) => replacesAsMuch(batch.appId, put as taskd.JobPut));
-      }
-      case RecordType.CALENDAR_PUT: {
-        const put = tryDecode(taskd.CalendarPut, value);
-        if (!put?.calendar || put.remove) return true;
-        const { name, days, workdays } = put.calendar as taskd.Calendar;
-        return days.length + workdays.length <= (queues.apps.get(put.appId)?.calendars.get(name)?.size ?? -1);
-      }
-      case RecordType.BUDGET_PUT: {
-        const put = tryDecode(taskd.BudgetPut, value);
-        if (!put || put.remove) return true;
-        const budget = queues.apps.get(put.appId)?.budgets.get(put.name);
-        return (
-          budget !== undefined && (put.value === '' || this.#state.accounts.ownLimits(budget, put.value) !== undefined)
-        );
-      }
-      case RecordType.APP_PAUSE: {
-        const put = tryDecode(taskd.AppPause, value);
-        const app = put && queues.apps.get(put.appId);
-        return (
-          !put?.pause || (app !== undefined && (put.processor === '' || (app.pauses?.names.size ?? 0) < fewPauses))
-        );
-      }
-      case RecordType.WORKER_PAUSE: {
-        const put = tryDecode(taskd.WorkerPause, value);
-        const app = put && queues.apps.get(put.appId);
-        return !put?.pause || (app !== undefined && (app.pauses?.workers.size ?? 0) < fewPauses);
-      }
-      case RecordType.APP_LIMITS:
-        return queues.apps.has(tryDecode(taskd.AppLimits, value)?.appId ?? -1);
-      case RecordType.APP_RETENTION:
-        return queues.apps.has(tryDecode(taskd.AppRetention, value)?.appId ?? -1);
-      default:
-        return false;
-    }
+    const { codec, hasPlace } = rowOf(type)!;
+    const message = tryDecode(codec, value);
+    return message === undefined || hasPlace!(this.#state, message);
   }
 
   /** True if a RunsForgotten would drop the receipts of signals. Time alone drops none. */

@@ -22,17 +22,16 @@ import {
 } from '../../../base/memory-budget.js';
 import type { HealthProblem } from '../../../model/health-problem.js';
 import {
-  growthBytes,
   growthOf,
   type LowMemoryState,
   MemoryLevel,
-  mayFreeMuch,
   type StateAdmission,
   type TypedRecord,
 } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { MemoryGauge } from '../../../runtime/memory.js';
 import type { Runtime } from '../../../runtime/runtime.js';
+import { rowOf } from '../core/records/record-types.js';
 import { backlogMin } from '../core/shard-memory.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { LoadProgress } from './load-progress.js';
@@ -193,7 +192,7 @@ export class MemoryWatch implements StateAdmission {
     let bytes = 0;
     for (const record of records) {
       bytes += growthBytes(record);
-      if (isShort && mayFreeMuch(record.type)) this.#hasFreed = true;
+      if (isShort && rowOf(record.type)?.mayFreeMuch) this.#hasFreed = true;
       if (record.type === taskd.RecordType.JOB_PUT || record.type === taskd.RecordType.JOB_STAGED)
         this.#copiedBytes += record.value?.length ?? 0;
     }
@@ -337,4 +336,13 @@ export class MemoryWatch implements StateAdmission {
       );
     else logger.info({ memory }, 'there is enough memory again: new runs are accepted');
   }
+}
+
+/**
+ * A high estimate of the memory that a record takes once it is replayed. It counts only until the memory is measured,
+ * so it can delay a request, but never causes a refusal.
+ */
+function growthBytes({ type, value }: TypedRecord): number {
+  const row = rowOf(type);
+  return row === undefined || row.growth === 'none' ? 0 : 1_024 + (value?.length ?? 0) * row.expansion;
 }

@@ -15,7 +15,7 @@
  * | a scan that only reads                                    | everything goes on, so the state changes under it |
  * | freezing the state, and encoding its sections on the heap | the shard stands still                            |
  * | reading a frozen state                                    | everything goes on                                |
- * | a takeover, and the other `longTypes` in replayer.ts      | the shard stands still, in each scheduler         |
+ * | a takeover, and other records with a `slicedEffect`       | the shard stands still, in each scheduler         |
  * | loading a checkpoint                                      | the core is half built, and nothing may read it   |
  */
 

@@ -9,7 +9,7 @@ import type { RunList } from '../runs/run-list.js';
 import { Flag } from '../runs/run-table.js';
 import type { ShardState } from '../shard-state.js';
 import { hasWorker, isRetried, outcomesOf } from './processor-views.js';
-import { isLastRunDead, repeatedFailureOf } from './run-failures.js';
+import { isLastRunDead, repeatedFailureOf } from './repeated-failures.js';
 import { isOrphan } from './schedule-problem.js';
 
 /** A summary of one dead letter or one leased run. */

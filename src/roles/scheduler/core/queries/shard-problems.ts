@@ -16,7 +16,7 @@ import type { ShardState } from '../shard-state.js';
 import type { Finding } from './finding.js';
 import { jobProblem } from './job-problem.js';
 import type { RunError } from './run-error.js';
-import { isLastRunDead, repeatedFailureOf, undoFailureOf } from './run-failures.js';
+import { isLastRunDead, repeatedFailureOf, undoFailureOf } from './repeated-failures.js';
 import { scheduleProblem } from './schedule-problem.js';
 
 /** A date is over in all zones this long after its midnight in UTC. */

@@ -46,7 +46,7 @@ import { jobPause } from './job-pause.js';
 import { jobProblem } from './job-problem.js';
 import { type PayloadScan, payloadScan } from './payload-scan.js';
 import { type ProcessorPage, type ProcessorQuery, processorPage } from './processor-views.js';
-import { isJobFailing } from './run-failures.js';
+import { isJobFailing } from './repeated-failures.js';
 import type {
   AppSnapshot,
   JobSnapshot,
