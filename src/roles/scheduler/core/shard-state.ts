@@ -24,7 +24,7 @@ import { noBytes } from './hot-records.js';
 import { JobBatches } from './jobs/job-batches.js';
 import { JobTable } from './jobs/job-table.js';
 import type { Observer } from './observer.js';
-import type { Verdict } from './queries/snapshots.js';
+import type { Verdict } from './verdicts.js';
 import { RequestIds } from './request-ids.js';
 import { ArgumentsCache } from './runs/arguments-cache.js';
 import { DeadLetters } from './runs/dead-letters.js';

@@ -2,7 +2,20 @@ import { BoundedMap } from '../../../base/bounded-map.js';
 import { ErrorCode } from '../../../base/errors.js';
 import type { ReasonCode } from '../../../base/reason-sentences.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import type { Verdict } from './queries/snapshots.js';
+
+/** Says whether a client's change was accepted or refused. Examples of changes: JobPut, JobDelete, AppLimits. */
+export interface Verdict {
+  readonly accepted: boolean;
+  /** The `ErrorCode` of a refusal, or 0. */
+  readonly code: number;
+  readonly message: string;
+  /** The reason whose sentence `message` is, or 'otherTask' for a signal's `keyConflict`. Checkpoints don't store it. */
+  readonly hint?: ReasonCode | 'otherTask';
+  /** The dead conversation because of which a signal was refused. The core doesn't know its shard, so `message` lacks the id. */
+  readonly deadLetter?: number;
+  /** The part of `message` that an erasure removes at once. A CONFLICT that names a run's key must set it. */
+  readonly quote?: string;
+}
 
 const verdictsMax = 10_000;
 const erasedRefusal = 'the call was refused, and an erasure or expiry has removed the reason: call again to see it';
@@ -73,3 +86,4 @@ export class Verdicts {
     });
   }
 }
+

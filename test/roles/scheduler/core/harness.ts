@@ -7,7 +7,7 @@ import { Freeze } from '../../../../src/roles/scheduler/core/checkpoints/freeze.
 import type { SessionInfo } from '../../../../src/roles/scheduler/core/dispatch/session.js';
 import type { DispatchEffect, Effect } from '../../../../src/roles/scheduler/core/effects.js';
 import type { Planner } from '../../../../src/roles/scheduler/core/jobs/job-planner.js';
-import type { Verdict } from '../../../../src/roles/scheduler/core/queries/snapshots.js';
+import type { Verdict } from '../../../../src/roles/scheduler/core/verdicts.js';
 import { ShardCore, type ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../../src/storage/batch/record.js';

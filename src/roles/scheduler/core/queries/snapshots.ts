@@ -1,4 +1,4 @@
-import type { OwnReason, ReasonCode } from '../../../../base/reason-sentences.js';
+import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { OutputLease } from '../../../../model/output-ledger.js';
 import type { OutputOutline } from '../../../../model/output-outline.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
@@ -113,19 +113,6 @@ interface JobFacts {
   readonly skippedByReason: readonly number[];
 }
 
-/** Says whether a client's change was accepted or refused. Examples of changes: JobPut, JobDelete, AppLimits. */
-export interface Verdict {
-  readonly accepted: boolean;
-  /** The `ErrorCode` of a refusal, or 0. */
-  readonly code: number;
-  readonly message: string;
-  /** The reason whose sentence `message` is, or 'otherTask' for a signal's `keyConflict`. Checkpoints don't store it. */
-  readonly hint?: ReasonCode | 'otherTask';
-  /** The dead conversation because of which a signal was refused. The core doesn't know its shard, so `message` lacks the id. */
-  readonly deadLetter?: number;
-  /** The part of `message` that an erasure removes at once. A CONFLICT that names a run's key must set it. */
-  readonly quote?: string;
-}
 
 export interface RunFilter {
   readonly appId: number;

@@ -47,15 +47,8 @@ import { jobProblem } from './job-problem.js';
 import { type PayloadScan, payloadScan } from './payload-scan.js';
 import { type ProcessorPage, type ProcessorQuery, processorPage } from './processor-views.js';
 import { isJobFailing } from './repeated-failures.js';
-import type {
-  AppSnapshot,
-  JobSnapshot,
-  RunFilter,
-  RunPage,
-  RunSnapshot,
-  Verdict,
-  WorkerSnapshot,
-} from './snapshots.js';
+import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, WorkerSnapshot } from './snapshots.js';
+import type { Verdict } from '../verdicts.js';
 import { type TaskQuery, type TaskSnapshot, type TaskWorkers, taskSnapshots, workersOfTasks } from './task-views.js';
 
 const { RunState } = taskd;

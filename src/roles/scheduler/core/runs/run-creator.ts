@@ -28,7 +28,7 @@ import { isFireTaken, liveRunOfFire } from '../jobs/backfills.js';
 import { replacePrevious } from '../jobs/cancel-previous.js';
 import type { Job } from '../jobs/job-table.js';
 import { latestInputs } from '../jobs/successes.js';
-import type { Verdict } from '../queries/snapshots.js';
+import type { Verdict } from '../verdicts.js';
 import { failuresOfJob } from '../queries/repeated-failures.js';
 import type { ShardState } from '../shard-state.js';
 import { handOver, undoConflict } from '../steps/handover.js';
