@@ -93,6 +93,55 @@ const layers = {
   base: { layers: [], packages: ['node:crypto', 'node:util', 'node:zlib'] },
 };
 
+/**
+ * The folders of the scheduler's core, lowest first, by layer. A folder imports only from those before it. '' stands for the
+ * files of the layer itself. src/roles/scheduler/README.md says what each layer may do.
+ */
+const coreLayers = {
+  containers: [''],
+  formats: [''],
+  // biome-ignore format: a list of words
+  tables: [
+    'log', 'runs', 'journals', 'submissions', 'apps', 'jobs', 'tasks', 'observer', 'relations', 'deadlines', 'ended',
+    'gates', 'budgets', '',
+  ],
+  derived: [''],
+  replay: ['waiting', 'steps', 'runs', 'creation', 'jobs', 'apps', 'erasure', 'audit', 'records', ''],
+  checkpoints: [''],
+  // biome-ignore format: a list of words
+  owner: [
+    'timers', 'sessions', 'routing', 'decisions', 'avoidance', 'leases', 'budgets', 'shared', 'holds', 'dispatch', 'runs',
+    'jobs', 'tasks', '',
+  ],
+  queries: [''],
+};
+const core = '^src/roles/scheduler/core/';
+const coreFolders = Object.entries(coreLayers)
+  .flatMap(([layer, folders]) => folders.map((folder) => (folder === '' ? `${layer}/` : `${layer}/${folder}/`)))
+  .concat('');
+const inCoreFolder = (folder) => `${core}${folder}[^/]+$`;
+
+const coreRules = [
+  ...coreFolders.map((folder, i) => ({
+    name: `core/${folder}-imports-only-from-lower-folders`,
+    from: { path: inCoreFolder(folder) },
+    to: { path: core, pathNot: coreFolders.slice(0, i + 1).map(inCoreFolder) },
+  })),
+  { name: 'folder-of-the-core-is-in-no-layer', from: { path: core, pathNot: coreFolders.map(inCoreFolder) }, to: {} },
+  {
+    name: 'the-core-imports-no-driver',
+    from: { path: core },
+    to: { path: '^src/roles/scheduler/', pathNot: core },
+  },
+  {
+    // The owner makes runs READY when their time has come, and asks the replayer what a record has settled.
+    name: 'the-owner-changes-the-state-by-records',
+    from: { path: `${core}owner/` },
+    to: { path: `${core}(replay|checkpoints)/`, pathNot: `${core}replay/(waiting/run-waiting|replayer)\\.ts$` },
+  },
+  { name: 'queries-change-no-state', from: { path: `${core}queries/` }, to: { path: `${core}(replay|checkpoints)/` } },
+];
+
 const names = Object.keys(layers);
 
 function layerPath(name) {
@@ -122,6 +171,7 @@ module.exports = {
         ],
       },
     })),
+    ...coreRules.map((rule) => ({ ...rule, severity: 'error' })),
     {
       name: 'only-taskd/testing-loads-the-scheduler',
       severity: 'error',

@@ -99,6 +99,17 @@ t.test('the simulated code takes random numbers from the seam', async (t) => {
   );
 });
 
+t.test("no two files of the scheduler's core have the same name", async (t) => {
+  const names = all
+    .filter(({ path }) => path.startsWith('src/roles/scheduler/core/'))
+    .map(({ path }) => posix.basename(path));
+  t.ok(names.length > 0);
+  t.same(
+    names.filter((name, i) => names.indexOf(name) !== i),
+    [],
+  );
+});
+
 t.test('test/ has the same folders as src/', async (t) => {
   const own = /^test\/(?:support|conformance|golden|sim|stories|e2e|types|docs|scripts)\//;
   const hasTwin = (path: string): boolean => existsSync(join(root, posix.dirname(path).replace('test', 'src')));

@@ -8,7 +8,7 @@
  */
 
 import { taskd } from '../../src/net/wire/generated/messages.js';
-import { planJob } from '../../src/roles/scheduler/core/jobs/job-planner.js';
+import { planJob } from '../../src/roles/scheduler/core/owner/jobs/job-planner.js';
 import { ShardCore } from '../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import type { NewRecord } from '../../src/storage/batch/record.js';

@@ -2,7 +2,7 @@
 import { setTimeout as elapse } from 'node:timers/promises';
 import { silentLogger } from '../../src/base/logger.js';
 import { defaultShards } from '../../src/programs/hosting/config.js';
-import { deadLettersMax } from '../../src/roles/scheduler/core/runs/dead-letters.js';
+import { deadLettersMax } from '../../src/roles/scheduler/core/tables/ended/dead-letters.js';
 import { NonRetryable, Worker } from '../../src/worker/worker.js';
 import { type TemporaryServer, withServer } from '../support/temporary-server.js';
 import type { BenchArguments, BenchResult } from './contract.js';

@@ -2,7 +2,7 @@
 
 import { replayRulesNewest } from '../../src/model/replay-rules.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
-import { planJob } from '../../src/roles/scheduler/core/jobs/job-planner.js';
+import { planJob } from '../../src/roles/scheduler/core/owner/jobs/job-planner.js';
 import { ShardCore } from '../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../src/storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../src/storage/batch/record.js';

@@ -1,7 +1,7 @@
 import type { MutantList } from './mutant.js';
 
 const core = 'roles/scheduler/core';
-const ends = `${core}/dispatch/lease-ends.js`;
+const ends = `${core}/owner/dispatch/lease-ends.js`;
 
 /** The rules of leases that outlive their session. */
 export const adoptionMutants: MutantList = {
@@ -16,7 +16,7 @@ export const adoptionMutants: MutantList = {
     },
     {
       name: 'an adopted attempt is dispatched like a new one',
-      edits: [[`${core}/dispatch/leases.js`, 'else if (note !== undefined) {', 'else if (false) {']],
+      edits: [[`${core}/owner/dispatch/leases.js`, 'else if (note !== undefined) {', 'else if (false) {']],
     },
     {
       name: 'a checkpoint lacks the notes',

@@ -1,8 +1,8 @@
 import type { Edit, MutantList } from './mutant.js';
 
-const avoidance = 'roles/scheduler/core/dispatch/avoidance.js';
-const health = 'roles/scheduler/core/dispatch/worker-health.js';
-const standing = 'roles/scheduler/core/dispatch/standing.js';
+const avoidance = 'roles/scheduler/core/owner/avoidance/avoidance.js';
+const health = 'roles/scheduler/core/owner/avoidance/worker-health.js';
+const standing = 'roles/scheduler/core/owner/sessions/standing.js';
 
 /** Each mutant is named after the rule that it removes. */
 const rules: Record<string, Edit> = {

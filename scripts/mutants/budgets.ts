@@ -1,18 +1,19 @@
 import type { Edit, MutantList } from './mutant.js';
 
 const core = 'roles/scheduler/core';
-const budget = `${core}/budgets/budget.js`;
+const budget = `${core}/tables/apps/budget.js`;
 const checkpoints = `${core}/checkpoints/checkpoints.js`;
-const runLines = `${core}/runs/run-lines.js`;
-const leasing = `${core}/runs/run-leases.js`;
+const runLines = `${core}/tables/relations/run-lines.js`;
+const leasing = `${core}/replay/runs/run-leases.js`;
 const outputs = 'model/output-ledger.js';
-const readyQueue = `${core}/dispatch/ready-queue.js`;
-const rivals = `${core}/runs/rivals.js`;
-const savedRuns = `${core}/runs/saved-runs.js`;
-const stops = `${core}/holds/stops.js`;
-const throttleTimers = `${core}/runs/throttle-timers.js`;
-const throttles = `${core}/runs/throttles.js`;
-const turnLine = `${core}/budgets/turn-line.js`;
+const readyQueue = `${core}/tables/apps/ready-queue.js`;
+const rivals = `${core}/derived/rivals.js`;
+const cancelRivals = `${core}/replay/creation/cancel-rivals.js`;
+const savedRuns = `${core}/checkpoints/saved-runs.js`;
+const stops = `${core}/owner/holds/stops.js`;
+const throttleTimers = `${core}/owner/runs/throttle-timers.js`;
+const throttles = `${core}/tables/budgets/throttles.js`;
+const turnLine = `${core}/owner/budgets/turn-line.js`;
 
 export const orderMutants: MutantList = {
   subject: 'order',
@@ -23,12 +24,15 @@ export const orderMutants: MutantList = {
       name: 'an ordered run waits for the earlier ones',
       edits: [[runLines, 'policy.ordered && this.#ordered.previous(row) !== 0', 'false']],
     },
-    { name: 'an end frees the key', edits: [[`${core}/runs/run-ends.js`, 'this.#waiting.leaveLines(row);', ';']] },
+    {
+      name: 'an end frees the key',
+      edits: [[`${core}/replay/runs/run-ends.js`, 'this.#waiting.leaveLines(row);', ';']],
+    },
     {
       name: 'a checkpoint restores the lines',
       edits: [[runLines, 'runs.isLive(row) && !runs.hasFlag(row, Flag.INVALID)', 'false']],
     },
-    { name: 'cancel-previous cancels', edits: [[rivals, 'machine.stops.cancelled(run, offset, appendMs);', '']] },
+    { name: 'cancel-previous cancels', edits: [[cancelRivals, 'machine.stops.cancelled(run, offset, appendMs);', '']] },
     {
       name: 'a new run waits until those that it has cancelled have stopped',
       edits: [[runLines, 'policy.overlap !== 0 && this.#rivals.previous(row) !== 0', 'false']],
@@ -52,7 +56,7 @@ export const budgetMutants: MutantList = {
     },
     {
       name: 'a lease counts before it is stored',
-      edits: [[`${core}/budgets/grants.js`, 'this.#pending.set(runs.id.get(row), charges);', 'return charges;']],
+      edits: [[`${core}/owner/budgets/grants.js`, 'this.#pending.set(runs.id.get(row), charges);', 'return charges;']],
     },
     {
       name: 'an ended lease gives its cost back',
@@ -62,7 +66,7 @@ export const budgetMutants: MutantList = {
       name: 'a new owner knows what is spent',
       edits: [
         [
-          `${core}/budgets/holding.js`,
+          `${core}/tables/apps/holding.js`,
           'this.#phase = phase;',
           "this.#phase = phase === 'unknown' ? 'started' : phase;",
         ],
@@ -105,7 +109,7 @@ export const turnMutants: MutantList = {
 };
 
 /** The owner also checks each lease that it has read back, and returns it if a throttle holds its run. */
-const unchecked: Edit = [`${core}/dispatch/leases.js`, 'this.#state.throttles.holds(row) || ', ''];
+const unchecked: Edit = [`${core}/owner/dispatch/leases.js`, 'this.#state.throttles.holds(row) || ', ''];
 
 export const throttleMutants: MutantList = {
   subject: 'throttles',
@@ -114,7 +118,7 @@ export const throttleMutants: MutantList = {
   mutants: [
     {
       name: 'a throttle uses no attempt',
-      edits: [[`${core}/runs/run-machine.js`, 'return isThrottled &&', 'return false &&']],
+      edits: [[`${core}/replay/runs/run-machine.js`, 'return isThrottled &&', 'return false &&']],
     },
     { name: 'a budget is held', edits: [[stops, 'throttles.budget.has(name)', 'false'], unchecked] },
     {

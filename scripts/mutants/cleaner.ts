@@ -2,15 +2,15 @@ import type { Mutant, MutantList } from './mutant.js';
 
 const cleaner = 'roles/scheduler/shard/cleaner.js';
 const rewrite = 'roles/scheduler/shard/log-rewrite.js';
-const space = 'roles/scheduler/core/checkpoints/log-space.js';
+const space = 'roles/scheduler/core/tables/log/log-space.js';
 const checkpoints = 'roles/scheduler/core/checkpoints/checkpoints.js';
-const state = 'roles/scheduler/core/shard-state.js';
-const apps = 'roles/scheduler/core/saved-apps.js';
-const jobs = 'roles/scheduler/core/jobs/saved-jobs.js';
-const runs = 'roles/scheduler/core/runs/saved-runs.js';
-const records = 'roles/scheduler/core/runs/needed-records.js';
-const order = 'roles/scheduler/core/runs/saved-order.js';
-const relations = 'roles/scheduler/core/runs/saved-relations.js';
+const state = 'roles/scheduler/core/tables/shard-state.js';
+const apps = 'roles/scheduler/core/checkpoints/saved-apps.js';
+const jobs = 'roles/scheduler/core/checkpoints/saved-jobs.js';
+const runs = 'roles/scheduler/core/checkpoints/saved-runs.js';
+const records = 'roles/scheduler/core/derived/needed-records.js';
+const order = 'roles/scheduler/core/checkpoints/saved-order.js';
+const relations = 'roles/scheduler/core/checkpoints/saved-relations.js';
 
 const without = (name: string, file: string, find: string, replace = ''): Mutant => ({
   name,

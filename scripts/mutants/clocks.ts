@@ -1,6 +1,6 @@
 import type { MutantList } from './mutant.js';
 
-const runTimers = 'roles/scheduler/core/runs/run-timers.js';
+const runTimers = 'roles/scheduler/core/owner/runs/run-timers.js';
 
 /** The rules that protect data and waits from a wall clock that is wrong for a while. */
 export const clockMutants: MutantList = {
@@ -14,7 +14,7 @@ export const clockMutants: MutantList = {
     },
     {
       name: 'jobs are planned again when the clock is set back',
-      edits: [['roles/scheduler/core/jobs/plan-review.js', ' || isSetBack', '']],
+      edits: [['roles/scheduler/core/owner/jobs/plan-review.js', ' || isSetBack', '']],
     },
     {
       name: "clients use the broker's clock",
@@ -26,7 +26,9 @@ export const clockMutants: MutantList = {
     },
     {
       name: 'a job fires again before the time that a wrong clock has shown',
-      edits: [['roles/scheduler/core/jobs/handled-times.js', 'nextMs >= fromMs && nextMs <= toMs', 'nextMs <= toMs']],
+      edits: [
+        ['roles/scheduler/core/tables/jobs/handled-times.js', 'nextMs >= fromMs && nextMs <= toMs', 'nextMs <= toMs'],
+      ],
     },
     {
       name: "from: 'latest' skips old records whose timestamps are in the future",
@@ -38,12 +40,12 @@ export const clockMutants: MutantList = {
     },
     {
       name: 'plans that were made with a wrong clock are corrected',
-      edits: [['roles/scheduler/core/jobs/plan-review.js', 'this.#isNew || isSetBack', 'false']],
+      edits: [['roles/scheduler/core/owner/jobs/plan-review.js', 'this.#isNew || isSetBack', 'false']],
     },
   ],
 };
 
-const ends = 'roles/scheduler/core/dispatch/lease-ends.js';
+const ends = 'roles/scheduler/core/owner/dispatch/lease-ends.js';
 const driver = 'roles/scheduler/shard/shard-driver.js';
 
 /** The rules for the time in which the host was suspended. */

@@ -1,18 +1,18 @@
 import type { MutantList } from './mutant.js';
 import { among } from './together.js';
 
-const steps = 'roles/scheduler/core/steps';
+const core = 'roles/scheduler/core';
 const execution = 'worker/steps/execution-core.js';
 
 /** The rules of flows that hold a conversation. */
 export const conversationMutants: readonly MutantList[] = [
   among(['conversations'], 'a cancel closes a wait', [
-    `${steps}/step-machine.js`,
+    `${core}/replay/steps/step-machine.js`,
     'cancelled !== undefined &&',
     'false &&',
   ]),
   among(['conversations'], "a child has ended before its call's cancel resolves", [
-    `${steps}/step-machine.js`,
+    `${core}/replay/steps/step-machine.js`,
     'cancelled.kind !== StepKind.STEP_KIND_CALL',
     'true',
   ]),
@@ -22,7 +22,7 @@ export const conversationMutants: readonly MutantList[] = [
     'slot !== undefined',
   ]),
   among(['conversations'], 'a replay opens a wait again whose cancel it drops', [
-    `${steps}/handover.js`,
+    `${core}/replay/steps/handover.js`,
     'cancelled.has(step)',
     'false',
   ]),
@@ -37,17 +37,17 @@ export const conversationMutants: readonly MutantList[] = [
     "addressOf(name, wait.about === 'b' ? 'c' : wait.about)",
   ]),
   among(['conversations'], 'a timely signal overtakes a timer', [
-    `${steps}/step-machine.js`,
+    `${core}/replay/steps/step-machine.js`,
     'place !== undefined',
     'false',
   ]),
   among(['conversations'], 'a signal that one worker refuses goes to the others', [
-    'roles/scheduler/core/runs/attempt-ends.js',
+    'roles/scheduler/core/replay/runs/attempt-ends.js',
     'refused.isFinal',
     'true',
   ]),
   among(['conversations'], 'a signal that is set aside is counted', [
-    `${steps}/refused-signal.js`,
+    `${core}/replay/steps/refused-signal.js`,
     'countRefused(row, 1)',
     'countRefused(row, 0)',
   ]),
@@ -62,7 +62,7 @@ export const conversationMutants: readonly MutantList[] = [
     'false',
   ]),
   among(['conversations'], 'no signal replaces a dead conversation', [
-    `${steps}/dead-conversations.js`,
+    `${core}/tables/relations/dead-conversations.js`,
     'taken?.[0] === undefined',
     'true',
   ]),

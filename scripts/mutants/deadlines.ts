@@ -1,7 +1,7 @@
 import type { MutantList } from './mutant.js';
 
 const core = 'roles/scheduler/core';
-const timers = `${core}/timers/deadline-timers.js`;
+const timers = `${core}/owner/timers/deadline-timers.js`;
 
 /** The rules that keep an attempt from starting after its deadline. */
 export const deadlineMutants: MutantList = {
@@ -9,11 +9,11 @@ export const deadlineMutants: MutantList = {
   simulation: 'timing',
   seeds: 20,
   mutants: [
-    { name: 'a run expires at its deadline', edits: [[`${core}/ownership.js`, 'this.lateStarts.decide();', '']] },
+    { name: 'a run expires at its deadline', edits: [[`${core}/owner/ownership.js`, 'this.lateStarts.decide();', '']] },
     {
       name: 'a prefetched run does not start late',
       edits: [
-        [`${core}/dispatch/dispatcher.js`, ' || lateStarts.applies(row)', ''],
+        [`${core}/owner/dispatch/dispatcher.js`, ' || lateStarts.applies(row)', ''],
         ['worker/lease-driver.js', 'attempt.isHeld || this.isLate(attempt)', 'attempt.isHeld'],
         ['worker/lease-driver.js', ' || this.isLate(attempt) || ', ' || '],
       ],
@@ -33,7 +33,7 @@ export const rareDeadlineMutants: MutantList = {
   mutants: [
     {
       name: 'a run expires if its attempt fails after the deadline',
-      edits: [[`${core}/runs/run-leases.js`, 'this.#state.observer?.lateStarts.leaseEnded(row);', ';']],
+      edits: [[`${core}/replay/runs/run-leases.js`, 'this.#state.observer?.lateStarts.leaseEnded(row);', ';']],
     },
     {
       name: 'a submit that is read late gets no extra time',

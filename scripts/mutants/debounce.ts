@@ -1,7 +1,7 @@
 import type { MutantList } from './mutant.js';
 
-const debounces = 'roles/scheduler/core/runs/debounces.js';
-const debouncer = 'roles/scheduler/core/runs/debouncer.js';
+const debounces = 'roles/scheduler/core/tables/relations/debounces.js';
+const debouncer = 'roles/scheduler/core/replay/runs/debouncer.js';
 
 /** The rules that keep a debounced key from losing an update. */
 export const debounceMutants: MutantList = {
@@ -22,11 +22,13 @@ export const debounceMutants: MutantList = {
     },
     {
       name: 'a successor waits until the earlier run has ended',
-      edits: [['roles/scheduler/core/runs/keepers.js', 'debounces.predecessor(row) !== 0', 'false']],
+      edits: [['roles/scheduler/core/replay/waiting/keepers.js', 'debounces.predecessor(row) !== 0', 'false']],
     },
     {
       name: 'the end of a run releases its successor',
-      edits: [['roles/scheduler/core/runs/run-ends.js', 'this.#debouncer.ended(', 'this.#state.debounces.ended(']],
+      edits: [
+        ['roles/scheduler/core/replay/runs/run-ends.js', 'this.#debouncer.ended(', 'this.#state.debounces.ended('],
+      ],
     },
     {
       name: 'a new successor replaces a run that waits for a retry',
@@ -35,7 +37,11 @@ export const debounceMutants: MutantList = {
     {
       name: 'a run that fails is replaced by its successor',
       edits: [
-        ['roles/scheduler/core/runs/attempt-ends.js', 'this.#debouncer.replaceOutdated(row, this.', 'void (row, this.'],
+        [
+          'roles/scheduler/core/replay/runs/attempt-ends.js',
+          'this.#debouncer.replaceOutdated(row, this.',
+          'void (row, this.',
+        ],
       ],
     },
     {

@@ -2,57 +2,56 @@ import type { MutantList } from './mutant.js';
 import { among } from './together.js';
 
 const core = 'roles/scheduler/core';
-const tasks = `${core}/tasks`;
 
 /** The rules by which declarations hold through a deploy. */
 export const deployMutants: readonly MutantList[] = [
   among(['deploys'], 'an old process that restarts changes nothing', [
-    `${tasks}/offered-tasks.js`,
+    `${core}/owner/sessions/offered-tasks.js`,
     'const hash = hashOf(declaration);',
     'const hash = hashOf(declaration) + table.changes;',
   ]),
   among(['deploys'], 'a rollback needs no command', [
-    `${tasks}/elections.js`,
+    `${core}/owner/tasks/elections.js`,
     'if (candidate.workers === 0)',
     'if (false)',
   ]),
   among(['deploys'], 'a backlog follows the current limits', [
-    `${tasks}/applied-limits.js`,
+    `${core}/tables/tasks/applied-limits.js`,
     'isOwn(origins, bit, hasValue)',
     'hasValue',
   ]),
   among(['deploys'], 'a backlog loses a limit that a deploy has removed', [
-    `${tasks}/applied-limits.js`,
+    `${core}/tables/tasks/applied-limits.js`,
     'task.hasRemoved(bit, since)',
     'false',
   ]),
   among(['deploys'], 'a backlog follows the current retry', [
-    `${tasks}/attempt-settings.js`,
+    `${core}/derived/attempt-settings.js`,
     'isOwn(origins, bit, hasValue)',
     'hasValue',
   ]),
   among(['deploys'], "a caller's own retry wins over the declaration", [
-    `${tasks}/attempt-settings.js`,
+    `${core}/derived/attempt-settings.js`,
     'isOwn(origins, bit, hasValue)',
     'false',
   ]),
   among(['deploys'], 'a run by name gets the labels that its task computes', [
-    `${tasks}/run-preparer.js`,
+    `${core}/replay/creation/run-preparer.js`,
     '...computed.labels',
     '',
   ]),
   among(['deploys'], 'a worker passes on a run whose arguments it refuses', [
-    `${core}/dispatch/leases.js`,
+    `${core}/owner/dispatch/leases.js`,
     '!this.#owner.avoidance.refusals.passOn(row, session, signal?.wait ?? 0)',
     'true',
   ]),
   among(['deploys'], 'a job that returns to its set is still paused', [
-    `${core}/jobs/batch-machine.js`,
+    `${core}/replay/jobs/batch-machine.js`,
     '...newest((job) => job.paused), ',
     '',
   ]),
   among(['deploys'], "a job goes when its task's declaration has no schedule", [
-    `${core}/jobs/batch-machine.js`,
+    `${core}/replay/jobs/batch-machine.js`,
     'job.isDeclared ||= ofTasks;',
     '',
   ]),
@@ -67,12 +66,12 @@ export const deployMutants: readonly MutantList[] = [
     'false',
   ]),
   among(['deploys'], 'a held run goes to a worker that fits it', [
-    `${core}/dispatch/mismatches.js`,
+    `${core}/owner/avoidance/mismatches.js`,
     'if (this.#lots.size === 0)',
     'if (true)',
   ]),
   among(['deploys', 'split'], 'the extra shards of a split app follow a deploy', [
-    `${tasks}/task-copies.js`,
+    `${core}/owner/tasks/task-copies.js`,
     'changedAt <= (copies.get(name)?.changedAt ?? -1)',
     'copies.has(name)',
   ]),

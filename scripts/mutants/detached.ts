@@ -1,6 +1,6 @@
 import type { MutantList } from './mutant.js';
 
-const ends = 'roles/scheduler/core/dispatch/lease-ends.js';
+const ends = 'roles/scheduler/core/owner/dispatch/lease-ends.js';
 
 /** The rules of leases whose attempts continue outside any worker. */
 export const detachedMutants: MutantList = {
@@ -12,7 +12,7 @@ export const detachedMutants: MutantList = {
       name: 'a late LeaseLost ends a detached lease',
       edits: [
         [
-          'roles/scheduler/core/runs/attempt-ends.js',
+          'roles/scheduler/core/replay/runs/attempt-ends.js',
           `row === 0 || this.#state.detached.has(row))
             return false;
         this.#lose(`,
@@ -24,11 +24,11 @@ export const detachedMutants: MutantList = {
     },
     {
       name: 'a lease is detached twice',
-      edits: [['roles/scheduler/core/runs/run-leases.js', 'if (this.#state.detached.has(row))', 'if (false)']],
+      edits: [['roles/scheduler/core/replay/runs/run-leases.js', 'if (this.#state.detached.has(row))', 'if (false)']],
     },
     {
       name: 'a repeated report blocks the timeout',
-      edits: [['roles/scheduler/core/dispatch/leases.js', 'isActive && !detached.has(row)', 'isActive']],
+      edits: [['roles/scheduler/core/owner/dispatch/leases.js', 'isActive && !detached.has(row)', 'isActive']],
     },
     {
       name: 'a new owner forgets the timeouts',

@@ -18,7 +18,7 @@ export const erasureMutants: MutantList = {
     },
     {
       name: 'the audit trail keeps the signals of an erased run',
-      edits: [['roles/scheduler/core/erasure/eraser.js', 'yield* this.#dropAudited(app, isChosen);', '']],
+      edits: [['roles/scheduler/core/replay/erasure/eraser.js', 'yield* this.#dropAudited(app, isChosen);', '']],
     },
     {
       name: 'the history returns an erased run until its file is rewritten',

@@ -24,19 +24,24 @@ export const fullDiskMutants: MutantList = {
     {
       name: 'reports leave room for deletions',
       edits: [
-        [`${core}/dispatch/dispatcher.js`, 'shortage?.leases ?? ', ''],
+        [`${core}/owner/dispatch/dispatcher.js`, 'shortage?.leases ?? ', ''],
         [`${shard}/shard-driver.js`, 'if (waiting >= 0)', 'if (false)'],
       ],
     },
-    without('ended runs are forgotten', `${core}/records/erasure-records.js`, 'yield* runs.memory.forgotten(message);', ';'),
+    without(
+      'ended runs are forgotten',
+      `${core}/replay/records/erasure-records.js`,
+      'yield* runs.memory.forgotten(message);',
+      ';',
+    ),
     without(
       'a step keeps the copies of earlier steps',
-      `${core}/checkpoints/log-space.js`,
+      `${core}/tables/log/log-space.js`,
       'next.keep(this.#carries, base);',
       ';',
     ),
     without('a step copies only what fits', `${shard}/reclaimer.js`, 'return bases[last];', 'return bases.at(-1);'),
-    without('a held fire is not missed', `${core}/jobs/job-decider.js`, 'this.#held.wasHeld(job)', 'false'),
+    without('a held fire is not missed', `${core}/owner/jobs/job-decider.js`, 'this.#held.wasHeld(job)', 'false'),
     {
       // Trimming covers for dropping in this world, so both are removed.
       name: 'a follower trims or drops a log that is stuck on its full disk',

@@ -70,7 +70,7 @@ export const jobsMutants: MutantList = {
       name: 'RunLeased: state not checked',
       edits: [
         [
-          'roles/scheduler/core/runs/run-leases.js',
+          'roles/scheduler/core/replay/runs/run-leases.js',
           `            !runs.isWaiting(row) ||
             runs.attempts`,
           '            runs.attempts',
@@ -81,7 +81,7 @@ export const jobsMutants: MutantList = {
       name: 'report matched by run',
       edits: [
         [
-          'roles/scheduler/core/runs/run-machine.js',
+          'roles/scheduler/core/replay/runs/run-machine.js',
           'if (row === 0 || runs.lease.get(row) !== report.token)',
           'if (row === 0)',
         ],

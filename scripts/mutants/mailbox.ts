@@ -1,13 +1,13 @@
 import type { MutantList } from './mutant.js';
 import { among } from './together.js';
 
-const steps = 'roles/scheduler/core/steps';
-const unread = `${steps}/unread-signals.js`;
+const core = 'roles/scheduler/core';
+const unread = `${core}/replay/steps/unread-signals.js`;
 
 /** The rules of a flow's mailbox. */
 export const mailboxMutants: readonly MutantList[] = [
   among(['mailbox'], 'waits that begin together take the oldest signal first', [
-    `${steps}/step-machine.js`,
+    `${core}/replay/steps/step-machine.js`,
     'isStored && message.more',
     'false',
   ]),
@@ -34,7 +34,7 @@ export const mailboxMutants: readonly MutantList[] = [
     'receipts.update(each.at, {})',
   ]),
   among(['mailbox'], "a signal's key holds across restarts and next runs", [
-    `${steps}/signals.js`,
+    `${core}/replay/steps/signals.js`,
     'this.#state.receipts.withHash(hash, appendMs)',
     'undefined',
   ]),

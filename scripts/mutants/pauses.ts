@@ -11,29 +11,33 @@ export const pauseMutants: MutantList = {
     {
       name: 'a pause takes back prefetched runs, and waits for that',
       edits: [
-        [`${core}/dispatch/recalls.js`, 'recall(control) {', 'recall(control) { return;'],
+        [`${core}/owner/leases/recalls.js`, 'recall(control) {', 'recall(control) { return;'],
         ['client/jobs/controls.js', 'answer.unconfirmed.length === 0', 'true'],
       ],
     },
     {
       name: 'running attempts begin no step in a pause',
-      edits: [[`${core}/dispatch/leases.js`, 'held.push(token);', ';']],
+      edits: [[`${core}/owner/dispatch/leases.js`, 'held.push(token);', ';']],
     },
     {
       name: "an app's new limit takes back prefetched runs",
-      edits: [[`${core}/app-machine.js`, 'app.limitedAt = offset;', '']],
+      edits: [[`${core}/replay/apps/app-machine.js`, 'app.limitedAt = offset;', '']],
     },
     {
       name: "a job's new limit takes back prefetched runs",
-      edits: [[`${core}/jobs/job-changes.js`, '!isStricterJob(job, before)', 'true']],
+      edits: [[`${core}/replay/runs/job-changes.js`, '!isStricterJob(job, before)', 'true']],
     },
     {
       name: 'extra shards copy the pause',
-      edits: [[`${core}/app-machine.js`, 'Pauses.restored(state)', 'Pauses.restored({ ...state, paused: null })']],
+      edits: [
+        [`${core}/replay/apps/app-machine.js`, 'Pauses.restored(state)', 'Pauses.restored({ ...state, paused: null })'],
+      ],
     },
     {
       name: 'a resume of the app ends the pauses of its processors',
-      edits: [[`${core}/app-machine.js`, 'processor === wholeApp || name === processor', 'name === processor']],
+      edits: [
+        [`${core}/replay/apps/app-machine.js`, 'processor === wholeApp || name === processor', 'name === processor'],
+      ],
     },
   ],
 };

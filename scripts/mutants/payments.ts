@@ -2,15 +2,14 @@ import type { MutantList } from './mutant.js';
 import { among } from './together.js';
 
 const core = 'roles/scheduler/core';
-const budgets = `${core}/budgets`;
-const accounts = `${budgets}/accounts.js`;
-const ledger = `${budgets}/budget-ledger.js`;
-const payments = `${budgets}/payments.js`;
+const accounts = `${core}/tables/budgets/accounts.js`;
+const ledger = `${core}/tables/budgets/budget-ledger.js`;
+const payments = `${core}/tables/budgets/payments.js`;
 
 /** The rules of budgets with `per`, and of steps and batches that pay. */
 export const paymentMutants: readonly MutantList[] = [
   among(['flooding tenant'], "an account's limit holds", [
-    `${budgets}/account-lines.js`,
+    `${core}/owner/budgets/account-lines.js`,
     'account.whole === undefined',
     'true',
   ]),
@@ -21,12 +20,12 @@ export const paymentMutants: readonly MutantList[] = [
     'false',
   ]),
   among(['flooding tenant'], 'values take turns', [
-    `${core}/dispatch/ready-queue.js`,
+    `${core}/tables/apps/ready-queue.js`,
     'this.#listNext(runs, value, false);',
     'this.#listNext(runs, value, true);',
   ]),
   among(['throttled tenant'], "a value's throttle holds its runs", [
-    `${core}/runs/throttles.js`,
+    `${core}/tables/budgets/throttles.js`,
     'app.throttles?.budget.size ? heldBy(route) : undefined',
     'undefined',
   ]),
@@ -46,7 +45,7 @@ export const paymentMutants: readonly MutantList[] = [
     ';',
   ]),
   among(['step uses'], 'a step waits for room', [
-    `${budgets}/payment-desk.js`,
+    `${core}/owner/budgets/payment-desk.js`,
     ' || !this.#turns.mayPay(app, lane, candidate)',
     '',
   ]),

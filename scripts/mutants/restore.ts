@@ -40,7 +40,9 @@ export const restoreMutants: MutantList = {
     },
     {
       name: 'a lease from before the restore is dispatched again',
-      edits: [['roles/scheduler/core/dispatch/leases.js', 'this.#state.nextOffset - token >= restoreGapMin', 'false']],
+      edits: [
+        ['roles/scheduler/core/owner/dispatch/leases.js', 'this.#state.nextOffset - token >= restoreGapMin', 'false'],
+      ],
     },
     {
       name: 'a client keeps asking for a run that a restore has lost',

@@ -1,14 +1,14 @@
 import type { Edit, MutantList } from './mutant.js';
 
-const leasing = 'roles/scheduler/core/runs/run-leases.js';
-const replayer = 'roles/scheduler/core/replayer.js';
-const leases = 'roles/scheduler/core/dispatch/leases.js';
-const times = 'roles/scheduler/core/dispatch/lease-times.js';
-const dispatcher = 'roles/scheduler/core/dispatch/dispatcher.js';
-const ends = 'roles/scheduler/core/dispatch/lease-ends.js';
+const leasing = 'roles/scheduler/core/replay/runs/run-leases.js';
+const replayer = 'roles/scheduler/core/replay/replayer.js';
+const leases = 'roles/scheduler/core/owner/dispatch/leases.js';
+const times = 'roles/scheduler/core/tables/runs/lease-times.js';
+const dispatcher = 'roles/scheduler/core/owner/dispatch/dispatcher.js';
+const ends = 'roles/scheduler/core/owner/dispatch/lease-ends.js';
 const worker = 'worker/lease-core.js';
-const table = 'roles/scheduler/core/dispatch/session-table.js';
-const starts = 'roles/scheduler/core/dispatch/starts.js';
+const table = 'roles/scheduler/core/owner/sessions/session-table.js';
+const starts = 'roles/scheduler/core/owner/leases/starts.js';
 
 const leasedWaits: Edit = [
   leasing,
@@ -20,7 +20,11 @@ const leasedWaits: Edit = [
 const leasedAttempt: Edit = [leasing, 'runs.attempts.get(row) + 1 !== fields.attempt', 'false'];
 const leasedLost: Edit = [leasing, 'runs.lost.get(row) !== fields.lost', 'false'];
 const leaseToken: Edit = [leasing, 'runs.isLeased(row) && runs.lease.get(row) === token', 'runs.isLeased(row)'];
-const leasedEpoch: Edit = ['roles/scheduler/core/records/lease-records.js', 'fields.epoch !== state.ownership.epoch', 'false'];
+const leasedEpoch: Edit = [
+  'roles/scheduler/core/replay/records/lease-records.js',
+  'fields.epoch !== state.ownership.epoch',
+  'false',
+];
 const otherEpoch: Edit = [
   replayer,
   "row.writer === 'owner' &&",
@@ -64,11 +68,17 @@ export const schedulerCoreMutants: MutantList = {
     { name: 'all decisions name epoch and token', edits: [otherEpoch, leaseToken] },
     {
       name: 'reports match by token',
-      edits: [['roles/scheduler/core/runs/run-machine.js', 'runs.lease.get(row) !== report.token', 'false']],
+      edits: [['roles/scheduler/core/replay/runs/run-machine.js', 'runs.lease.get(row) !== report.token', 'false']],
     },
     {
       name: 'an Acquire has a higher generation',
-      edits: [['roles/scheduler/core/records/shard-records.js', 'message.generation !== ownership.generation + 1', 'false']],
+      edits: [
+        [
+          'roles/scheduler/core/replay/records/shard-records.js',
+          'message.generation !== ownership.generation + 1',
+          'false',
+        ],
+      ],
     },
     {
       name: 'a ping is answered after a check of the log that began later',

@@ -8,11 +8,11 @@ export const schedulerOutagesMutants: MutantList = {
   mutants: [
     {
       name: 'no lease ends while the log is away',
-      edits: [['roles/scheduler/core/dispatch/lease-ends.js', 'if (owner.isCutOff)', 'if (false)']],
+      edits: [['roles/scheduler/core/owner/dispatch/lease-ends.js', 'if (owner.isCutOff)', 'if (false)']],
     },
     {
       name: 'leases get their full time again when the log is back',
-      edits: [['roles/scheduler/core/ownership.js', 'if (monoMs - this.#logReadMs > cutOffMs)', 'if (false)']],
+      edits: [['roles/scheduler/core/owner/ownership.js', 'if (monoMs - this.#logReadMs > cutOffMs)', 'if (false)']],
     },
   ],
 };

@@ -54,7 +54,7 @@ export const splitMutants: MutantList = {
     },
     {
       name: 'a checkpoint has the number of ended runs',
-      edits: [['roles/scheduler/core/saved-apps.js', "'ended',", '']],
+      edits: [['roles/scheduler/core/checkpoints/saved-apps.js', "'ended',", '']],
     },
     {
       name: 'a reader of events notices runs that the scheduler has forgotten',

@@ -31,11 +31,11 @@ export const standstillMutants: readonly MutantList[] = [
     ],
   }),
   caughtBy('slow-encoding', 6, {
-    'a shared chunk is changed in place': [[`${core}/runs/chunk-list.js`, 'this.writable.fill(undefined);', '']],
-    'an unpacked journal is changed in place': [[`${core}/runs/packed-rows.js`, 'values.set(row, bytes);', ';']],
+    'a shared chunk is changed in place': [[`${core}/containers/chunk-list.js`, 'this.writable.fill(undefined);', '']],
+    'an unpacked journal is changed in place': [[`${core}/containers/packed-rows.js`, 'values.set(row, bytes);', ';']],
     'the runs are not frozen': [[`${core}/checkpoints/frozen-state.js`, 'runs.frozen(this.#freeze)', 'runs']],
-    'the labels are not frozen': live('runs/run-terms', 'this.#linkNext'),
-    'the keys are not frozen': live('runs/idempotency-keys', 'this.#slotByRow'),
+    'the labels are not frozen': live('tables/runs/run-terms', 'this.#linkNext'),
+    'the keys are not frozen': live('tables/submissions/idempotency-keys', 'this.#slotByRow'),
     'the heap is read after the standstill': [
       [`${core}/checkpoints/frozen-state.js`, 'add === undefined || !this.#goesOn', 'true'],
     ],
@@ -44,7 +44,7 @@ export const standstillMutants: readonly MutantList[] = [
     ],
   }),
   caughtBy('slow-copying', 6, {
-    'an ended freeze is read on': [[`${core}/checkpoints/freeze.js`, 'throw thawed;', '']],
+    'an ended freeze is read on': [[`${core}/containers/freeze.js`, 'throw thawed;', '']],
   }),
   caughtBy('slow-erasure', 4, {
     'the relay takes a half-filled erasure': [
@@ -63,7 +63,7 @@ export const standstillMutants: readonly MutantList[] = [
   caughtBy('sliced-tests', 1, {
     'activation goes on after a drop': [['roles/scheduler/core/shard-core.js', 'this.#nonce !== own', 'false']],
     'the parts of an erasure are not joined': [
-      ['roles/scheduler/core/erasure/erasures.js', 'const isLaterPart = ', 'const isLaterPart = false && '],
+      ['roles/scheduler/core/tables/ended/erasures.js', 'const isLaterPart = ', 'const isLaterPart = false && '],
     ],
   }),
 ];

@@ -1,6 +1,6 @@
 import type { MutantList } from './mutant.js';
 
-const steps = 'roles/scheduler/core/steps';
+const scheduler = 'roles/scheduler/core';
 const core = 'worker/steps/execution-core.js';
 
 /** The rules of durable steps. */
@@ -50,42 +50,46 @@ export const stepsMutants: MutantList = {
     {
       name: 'a signal that comes before its wait is kept',
       edits: [
-        [`${steps}/step-machine.js`, 'journal.receive([signal]);', 'if (journal.waits) journal.receive([signal]);'],
+        [
+          `${scheduler}/replay/steps/step-machine.js`,
+          'journal.receive([signal]);',
+          'if (journal.waits) journal.receive([signal]);',
+        ],
       ],
     },
     {
       name: 'a repeated signal is taken once',
       edits: [
-        [`${steps}/signals.js`, 'journals.edit(row)?.signalKeys?.has(signal.idempotencyKey)', 'false'],
-        [`${steps}/signals.js`, 'this.#state.receipts.withHash(hash, appendMs)', 'undefined'],
+        [`${scheduler}/replay/steps/signals.js`, 'journals.edit(row)?.signalKeys?.has(signal.idempotencyKey)', 'false'],
+        [`${scheduler}/replay/steps/signals.js`, 'this.#state.receipts.withHash(hash, appendMs)', 'undefined'],
       ],
     },
     {
       name: 'a replay keeps the keys of its steps',
-      edits: [[`${steps}/handover.js`, 'if (rewind.isOrigin) {', 'if (true) {']],
+      edits: [[`${scheduler}/replay/steps/handover.js`, 'if (rewind.isOrigin) {', 'if (true) {']],
     },
     {
       name: 'steps that a replay does again get new keys',
-      edits: [[`${steps}/handover.js`, 'if (rewind.isOrigin) {', 'if (false) {']],
+      edits: [[`${scheduler}/replay/steps/handover.js`, 'if (rewind.isOrigin) {', 'if (false) {']],
     },
     {
       name: 'a replay from a step returns the later signals to the inbox',
-      edits: [[`${steps}/rewind.js`, 'if (returned.length > 0) {', 'if (false) {']],
+      edits: [[`${scheduler}/replay/steps/rewind.js`, 'if (returned.length > 0) {', 'if (false) {']],
     },
     {
       name: 'a call that a replay makes again adopts its first child',
-      edits: [[`${steps}/call-machine.js`, 'earlier != null &&', 'false &&']],
+      edits: [[`${scheduler}/replay/creation/call-machine.js`, 'earlier != null &&', 'false &&']],
     },
     {
       name: 'the end of a parent cancels its open children',
-      edits: [[`${steps}/children.js`, 'if (!runs.isDeadLetter(row))', 'if (false)']],
+      edits: [[`${scheduler}/replay/steps/children.js`, 'if (!runs.isDeadLetter(row))', 'if (false)']],
     },
     {
       name: 'a child in another shard is cancelled when its call is gone',
       edits: [
-        [`${steps}/call-machine.js`, 'guest?.state === 0', 'false'],
+        [`${scheduler}/replay/creation/call-machine.js`, 'guest?.state === 0', 'false'],
         [
-          `${steps}/call-machine.js`,
+          `${scheduler}/replay/creation/call-machine.js`,
           "calls.endGuest(guest, state, 0, { outcome: 'unknown' });",
           "calls.endGuest(guest, state, 0, { outcome: 'unknown' }); return true;",
         ],
@@ -93,15 +97,15 @@ export const stepsMutants: MutantList = {
     },
     {
       name: 'a cancelled run is executed again, so that it can compensate',
-      edits: [['roles/scheduler/core/stops/run-stop.js', '=> hasSteps &&', '=> false &&']],
+      edits: [['roles/scheduler/core/derived/run-stop.js', '=> hasSteps &&', '=> false &&']],
     },
     {
       name: 'a checkpoint has the open waits',
-      edits: [[`${steps}/packed-journal.js`, 'of saved.waits)', 'of [])']],
+      edits: [[`${scheduler}/tables/journals/packed-journal.js`, 'of saved.waits)', 'of [])']],
     },
     {
       name: 'the cleaner carries the records of a journal',
-      edits: [['roles/scheduler/core/steps/saved-journals.js', 'addRecordsOf(get(row), offsets)', 'false']],
+      edits: [['roles/scheduler/core/checkpoints/saved-journals.js', 'addRecordsOf(get(row), offsets)', 'false']],
     },
   ],
 };

@@ -1,6 +1,6 @@
 import type { MutantList } from './mutant.js';
 
-const ends = 'roles/scheduler/core/runs/attempt-ends.js';
+const ends = 'roles/scheduler/core/replay/runs/attempt-ends.js';
 
 /** The rules for workers that stop in order, and for failures that set their own delay. */
 export const stopsMutants: MutantList = {

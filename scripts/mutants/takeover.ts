@@ -31,24 +31,30 @@ export const takeoverMutants: MutantList = {
     {
       name: 'decisions of an earlier owner have no effect',
       edits: [
-        ['roles/scheduler/core/records/lease-records.js', 'fields.epoch !== state.ownership.epoch', 'false'],
-        ['roles/scheduler/core/replayer.js', 'message.epoch !== this.#state.ownership.epoch', 'false'],
+        ['roles/scheduler/core/replay/records/lease-records.js', 'fields.epoch !== state.ownership.epoch', 'false'],
+        ['roles/scheduler/core/replay/replayer.js', 'message.epoch !== this.#state.ownership.epoch', 'false'],
       ],
     },
     {
       name: 'an Acquire needs a higher generation',
-      edits: [['roles/scheduler/core/records/shard-records.js', 'message.generation !== ownership.generation + 1', 'false']],
+      edits: [
+        [
+          'roles/scheduler/core/replay/records/shard-records.js',
+          'message.generation !== ownership.generation + 1',
+          'false',
+        ],
+      ],
     },
     {
       name: 'after a takeover, leases have their full time again',
       edits: [
         [
-          'roles/scheduler/core/dispatch/lease-ends.js',
+          'roles/scheduler/core/owner/dispatch/lease-ends.js',
           'this.#expireList(unclaimed, owner.activeSinceMs)',
           'this.#expireList(unclaimed, -1e9)',
         ],
         [
-          'roles/scheduler/core/dispatch/lease-ends.js',
+          'roles/scheduler/core/owner/dispatch/lease-ends.js',
           'set(0, this.#owner.monoMs + leaseMs)',
           'set(0, this.#owner.monoMs)',
         ],

@@ -11,44 +11,48 @@ export function among(features: readonly Feature[], name: string, ...edits: Edit
 /** The rules that hold where features meet. */
 export const togetherMutants: readonly MutantList[] = [
   among(['tasks'], "a lease gives a run its task's settings", [
-    `${core}/runs/run-leases.js`,
+    `${core}/replay/runs/run-leases.js`,
     'fields.retry.end > 0',
     'false',
   ]),
   among(['tasks', 'attemptsMax'], "a run's own attempts win over its task's", [
-    `${core}/tasks/attempt-settings.js`,
+    `${core}/derived/attempt-settings.js`,
     'spec.attemptsMax !== attemptsDefault',
     'false',
   ]),
   among(['cancel-previous', 'children'], "a run's place waits for its cancelled descendants", [
-    `${core}/steps/wind-downs.js`,
+    `${core}/tables/relations/wind-downs.js`,
     'this.#byPlace.size === 0',
     'true',
   ]),
   among(['paused worker', 'workerZone'], 'a paused worker gets no lease', [
-    `${core}/dispatch/session.js`,
+    `${core}/owner/sessions/session.js`,
     'this.isPaused && !route?.isTrial',
     'false',
   ]),
   among(
     ['paused worker'],
     "a worker's pause takes back its prefetched runs, and waits for that",
-    [`${core}/ownership.js`, 'this.recalls.workerPaused(session)', ''],
+    [`${core}/owner/ownership.js`, 'this.recalls.workerPaused(session)', ''],
     ['client/jobs/controls.js', 'answer.unconfirmed.length === 0', 'true'],
   ),
-  among(['rate'], 'each period of a key has its own window', [`${core}/runs/gate.js`, 'each.perMs === perMs', 'true']),
+  among(['rate'], 'each period of a key has its own window', [
+    `${core}/tables/gates/gate.js`,
+    'each.perMs === perMs',
+    'true',
+  ]),
   among(['lagging owner'], 'a read waits for the end of its log', [
     'roles/scheduler/queries/read-barrier.js',
     'this.#log.isAtEnd()',
     'true',
   ]),
   among(['late leases'], 'a new owner counts no start from the time of its lease', [
-    `${core}/budgets/budget-ledger.js`,
+    `${core}/tables/budgets/budget-ledger.js`,
     'grants?.leased(row, holding);',
     'if (grants) grants.leased(row, holding); else holding.start(appendMs);',
   ]),
   among(['tenants on one key'], "a run that waits for its tenant's budget takes no place of its key", [
-    `${core}/holds/key-holds.js`,
+    `${core}/owner/holds/key-holds.js`,
     'keyPlaces.yieldPermits()',
     'undefined',
   ]),
@@ -58,7 +62,7 @@ export const togetherMutants: readonly MutantList[] = [
     'withDescendants: false',
   ]),
   among(['retention', 'idempotencyKey'], 'the duplicate of an expired run has its state', [
-    `${core}/runs/run-creator.js`,
+    `${core}/replay/creation/run-creator.js`,
     'duplicateStates.add(offset, state);',
     ';',
   ]),
@@ -71,7 +75,7 @@ export const togetherMutants: readonly MutantList[] = [
     ['roles/scheduler/output/output-page.js', 'offset > this.#lease.offset', 'false'],
   ),
   among(['cancel-previous', 'replay'], 'a replay brings back no replaced run', [
-    `${core}/runs/run-creator.js`,
+    `${core}/replay/creation/run-creator.js`,
     'conflict = this.#state.recencies.conflict(dead)',
     'conflict = undefined',
   ]),

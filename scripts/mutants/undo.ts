@@ -6,7 +6,7 @@ const core = 'roles/scheduler/core';
 /** The rules of declared undoing, and of deadlines to finish. */
 export const undoMutants: readonly MutantList[] = [
   among(['undo'], 'a run that fails for good is undone', [
-    `${core}/steps/undoing.js`,
+    `${core}/replay/steps/undoing.js`,
     'export function needsUndoing({ journals, calls }, row) {',
     'export function needsUndoing({ journals, calls }, row) { return false;',
   ]),
@@ -16,22 +16,22 @@ export const undoMutants: readonly MutantList[] = [
     mutants: [
       {
         name: "a success after a cancel doesn't count",
-        edits: [[`${core}/runs/report-table.js`, 'hasMarks && !isForced ?', 'false ?'] as const],
+        edits: [[`${core}/replay/runs/report-table.js`, 'hasMarks && !isForced ?', 'false ?'] as const],
       },
     ],
   },
   among(['undo'], 'a second cancel skips no undoing', [
-    `${core}/stops/earlier-rules.js`,
+    `${core}/replay/runs/earlier-rules.js`,
     'if (force != null &&',
     'if (state.runs.isCancelled(row)) return true; if (force != null &&',
   ]),
   among(['undo'], 'a refund that the cancel has refused is named', [
-    `${core}/stops/left-work.js`,
+    `${core}/replay/runs/left-work.js`,
     'mayBeRefund &&',
     'false &&',
   ]),
   among(['undo'], 'a caller names a call that has no undo for the work of its child', [
-    `${core}/stops/child-work.js`,
+    `${core}/replay/steps/child-work.js`,
     'end.hasUndos && !wait.keepsWork',
     'false',
   ]),
@@ -41,12 +41,12 @@ export const undoMutants: readonly MutantList[] = [
     mutants: [
       {
         name: 'a call with keep is not named',
-        edits: [[`${core}/stops/child-work.js`, ' && !wait.keepsWork', ''] as const],
+        edits: [[`${core}/replay/steps/child-work.js`, ' && !wait.keepsWork', ''] as const],
       },
     ],
   },
   among(['undo'], 'a caller without undos inherits an incomplete undoing', [
-    `${core}/stops/child-work.js`,
+    `${core}/replay/steps/child-work.js`,
     "const isIncomplete = end.outcome === 'incomplete';",
     'const isIncomplete = false;',
   ]),
@@ -64,7 +64,7 @@ export const undoMutants: readonly MutantList[] = [
   ]),
   among(['undo'], 'the last step is undone first', ['worker/steps/undoing.js', 'findLastIndex', 'findIndex']),
   among(['undo'], 'an undoing waits for the end of the children', [
-    `${core}/steps/children.js`,
+    `${core}/replay/steps/children.js`,
     'shard >= 0 || awaitsEndOfChildren(this.#state, caller) ?',
     'shard >= 0 ?',
   ]),
@@ -74,22 +74,22 @@ export const undoMutants: readonly MutantList[] = [
     'false',
   ]),
   among(['undo'], 'a caller names a child that has left work behind', [
-    `${core}/stops/left-work.js`,
+    `${core}/replay/runs/left-work.js`,
     "return { outcome: 'incomplete' };",
     "return { outcome: 'failed' };",
   ]),
   among(['undo'], 'the replay of an undone run has new keys', [
-    `${core}/steps/handover.js`,
+    `${core}/replay/steps/handover.js`,
     'isOrigin: wasUndone || fromStep !== undefined',
     'isOrigin: false',
   ]),
   among(['undo'], 'a replay tries the failed undos again', [
-    `${core}/steps/handover.js`,
+    `${core}/replay/steps/handover.js`,
     'goesOnUndoing = isHalfUndone(state, dead)',
     'goesOnUndoing = false',
   ]),
   among(['undo'], 'a deadline to finish stops its run', [
-    `${core}/stops/stop-machine.js`,
+    `${core}/replay/runs/stop-machine.js`,
     "return this.#apply(row, 'deadline', offset, appendMs);",
     'return true;',
   ]),

@@ -27,7 +27,7 @@ export const replayRulesArtifacts = 5;
 export const replayRulesPolicies = 6;
 /** Adds checkpoints and carries, which allow the old part of a shard's log to be deleted. See shard/cleaner.ts. */
 export const replayRulesCheckpoints = 7;
-/** Adds reports that detach a lease from its worker. See core/dispatch/detached-leases.ts. */
+/** Adds reports that detach a lease from its worker. See core/tables/runs/detached-leases.ts. */
 export const replayRulesDetached = 8;
 /** The replay of a dead backfill is a backfill too. Commands also get hashed keys: see `commandKey`. */
 export const replayRulesBackfills = 9;
@@ -40,11 +40,11 @@ export const replayRulesDecisions = 11;
  * queue has the same length whether or not a run executes. 'cancel-previous' spares replays and delayed runs.
  */
 export const replayRulesJobChanges = 12;
-/** A job's successes are counted, and that of an older fire doesn't replace the newest result. See core/jobs/successes.ts. */
+/** A job's successes are counted, and that of an older fire doesn't replace the newest result. See core/derived/successes.ts. */
 export const replayRulesSuccesses = 13;
 /** Adds the records for a disk that is short of space: FiresHeld, RunsForgotten, and trims in steps. */
 export const replayRulesFullDisk = 14;
-/** Adds steps, signals and children. See core/steps/journal.ts. */
+/** Adds steps, signals and children. See core/tables/journals/journal.ts. */
 export const replayRulesSteps = 15;
 /** Adds debounced runs, deadlines to start, pauses, outboxes, and RunHurry. */
 export const replayRulesTiming = 16;
@@ -70,7 +70,7 @@ export const replayRulesTasks = 25;
 export const replayRulesMailbox = 26;
 /** Adds steps that declare an undo, the cancel with `force`, and deadlines to finish. */
 export const replayRulesUndo = 27;
-/** Workers declare their tasks and job sets, and runs follow the current declaration. See core/tasks/. */
+/** Workers declare their tasks and job sets, and runs follow the current declaration. See core/owner/tasks/. */
 export const replayRulesDeclarations = 28;
 /** At its limit for dead letters or for past attempts, a shard drops those of the app that has most. */
 export const replayRulesShares = 29;
@@ -78,7 +78,7 @@ export const replayRulesShares = 29;
 export const replayRulesCentre = 30;
 /** A run may name the oldest library that can execute it. The libraries of these rules restore the types of payloads. */
 export const replayRulesLibraries = 31;
-/** Only `force` skips undoing, a caller answers for its children, and a summary needs all parts. See core/stops/. */
+/** Only `force` skips undoing, a caller answers for its children, and a summary needs all parts. See core/derived/run-stop.ts. */
 export const replayRulesStopping = 32;
 /** A run waits for code that fits its steps, and a job that has left its set keeps its next fire. */
 export const replayRulesDeploys = 33;

@@ -24,9 +24,9 @@ export function levelFor(memory: LowMemoryState | undefined, appId: number | und
  * How a record grows the state, which decides what stops it:
  * - `run`: a client creates a run. Refused from LOW on.
  * - `addition`: a client adds something else. Refused from CRITICAL on, unless it replaces or removes as much.
- * - `step`: the owner stores every outcome, but holds the run back. See core/dispatch/low-memory.ts.
+ * - `step`: the owner stores every outcome, but holds the run back. See core/owner/leases/low-memory.ts.
  * - `attempt`: follows from an attempt or a step that was let through. The owner holds further runs back.
- * - `decision`: the owner creates runs or prepares them, and postpones that. See core/shortage.ts.
+ * - `decision`: the owner creates runs or prepares them, and postpones that. See core/owner/decisions/shortage.ts.
  *
  * `none` doesn't grow it, and is always admitted. It frees or replaces state, or adds to a table of a fixed size.
  */
@@ -40,7 +40,7 @@ export interface TypedRecord {
   readonly value?: Uint8Array | undefined;
 }
 
-/** The `growth` in the type's row: see roles/scheduler/core/records/row.ts. The build copies it from there. */
+/** The build copies these from the rows in roles/scheduler/core/replay/records/. */
 export function growthOf(type: number | undefined): Growth {
   return byType[type ?? 0] ?? 'none';
 }

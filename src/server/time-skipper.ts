@@ -9,7 +9,7 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { formatRunId } from '../model/run-id.js';
-import type { NamedRun, TimeSkips } from '../roles/scheduler/core/time-skips.js';
+import type { NamedRun, TimeSkips } from '../roles/scheduler/core/owner/time-skips.js';
 import type { ShardSet } from '../roles/scheduler/shard-set.js';
 import type { SkippingClock } from '../runtime/skipping-clock.js';
 import { elapse } from '../runtime/waiting.js';

@@ -13,7 +13,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';
 import { type Database, Outbox } from '../../src/client/outbox/outbox.js';
 import { taskd } from '../../src/net/wire/generated/messages.js';
-import { pastKeysMax } from '../../src/roles/scheduler/core/runs/outbox-keys.js';
+import { pastKeysMax } from '../../src/roles/scheduler/core/tables/submissions/outbox-keys.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { roleNames } from '../../src/server/role-names.js';
 import { startRoles } from '../../src/server/roles.js';

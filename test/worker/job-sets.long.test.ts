@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { silentLogger } from '../../src/base/logger.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';
-import { absenceMs } from '../../src/roles/scheduler/core/tasks/ranks.js';
+import { absenceMs } from '../../src/roles/scheduler/core/tables/tasks/ranks.js';
 import { type DeclaredTask, task, Worker } from '../../src/worker/worker.js';
 import { address, onStage, type Stage } from '../roles/scheduler/policy-world.js';
 import { openHttpServer } from '../support/http-server.js';

@@ -2,7 +2,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { atOnce } from '../../src/base/sliced.js';
 import { ErrorCode, TaskdClient } from '../../src/client/client.js';
 import { taskSnapshots } from '../../src/roles/scheduler/core/queries/task-views.js';
-import { absenceMs } from '../../src/roles/scheduler/core/tasks/ranks.js';
+import { absenceMs } from '../../src/roles/scheduler/core/tables/tasks/ranks.js';
 import { type DeclaredTask, task, Worker } from '../../src/worker/worker.js';
 import { address, onStage, type Stage } from '../roles/scheduler/policy-world.js';
 import { openHttpServer } from '../support/http-server.js';

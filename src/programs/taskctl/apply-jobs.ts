@@ -144,8 +144,9 @@ async function checkExists(
 
 /**
  * Rejects if the server would refuse the step's `after`, because of a cycle or a job that is not shared (see
- * roles/scheduler/core/jobs/dependencies.ts). Otherwise adds the step to `graph`. That map has, by `jobKey`, the earlier steps and
- * the other jobs that were loaded so far. Jobs that the caller may not view are left to the server's check.
+ * roles/scheduler/core/owner/jobs/dependencies.ts). Otherwise adds the step to `graph`. That map has, by `jobKey`,
+ * the earlier steps and the other jobs that were loaded so far. Jobs that the caller may not view are left to the
+ * server's check.
  */
 async function checkLinks(client: ControlClient, graph: Map<string, Links | undefined>, step: Step): Promise<void> {
   const seen = new Set<string>();

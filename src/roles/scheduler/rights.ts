@@ -12,8 +12,8 @@ import { BatchClass, batchClass, headerBytes, readBatch } from '../../storage/ba
 import { RecordError, readRecords, type StoredRecord } from '../../storage/batch/record.js';
 import type { AppDirectory } from './apps/app-directory.js';
 import { needsAuthor } from './audit/authors.js';
-import { noBytes, tryDecode } from './core/hot-records.js';
-import { permittedRowOf } from './core/records/record-types.js';
+import { noBytes, tryDecode } from './core/formats/hot-records.js';
+import { permittedRecordRow } from './core/replay/records/record-types.js';
 import type { ShardCore } from './core/shard-core.js';
 
 const { RecordType } = taskd;
@@ -97,7 +97,7 @@ export class CommandCheck {
       for (const appId of this.#core.views.appsRenewedBy(value)) this.#demand('work', appId);
       return;
     }
-    const row = writer === BatchClass.OWNER ? undefined : permittedRowOf(type, writer);
+    const row = writer === BatchClass.OWNER ? undefined : permittedRecordRow(type, writer);
     if (row?.right === undefined)
       throw this.#principal.forbidden(`a record of type ${type} and class ${writer}`, 'node');
     // Decode the whole record, because Protobuf allows a field to appear twice and uses the last value. Otherwise a client

@@ -3,10 +3,10 @@ import { failedShare, isFailing, percentileMs, sumOf } from '../../model/process
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { AppDirectory } from './apps/app-directory.js';
-import { holdLabels } from './core/holds/holds.js';
+import { holdLabels } from './core/owner/holds/holds.js';
 import type { ProcessorSnapshot } from './core/queries/processor-views.js';
 import type { AppSnapshot } from './core/queries/snapshots.js';
-import { bucketsMs, type JobStats, type Times } from './core/runs/run-stats.js';
+import { bucketsMs, type JobStats, type Times } from './core/tables/ended/run-stats.js';
 import { queryProcessors } from './queries/processor-query.js';
 import type { ShardDriver } from './shard/shard-driver.js';
 

@@ -16,7 +16,7 @@ import { artifactsTopic } from '../../roles/broker/artifacts/artifact-service.js
 import type { StoredTopics } from '../../roles/broker/topics/cluster-salvage.js';
 import type { TopicInfo } from '../../roles/broker/topics/cluster-shard.js';
 import { alarmsRetentionMs } from '../../roles/scheduler/alarms/alarms.js';
-import { noBytes, tryDecode } from '../../roles/scheduler/core/hot-records.js';
+import { noBytes, tryDecode } from '../../roles/scheduler/core/formats/hot-records.js';
 import { BatchClass } from '../../storage/batch/header.js';
 import type { StoredRecord } from '../../storage/batch/record.js';
 import type { DamagedLog } from '../../storage/state-machine/damaged-log.js';

@@ -4,7 +4,7 @@ import { ErrorCode } from '../../base/errors.js';
 import { encodePayload, type PayloadFormat, ways } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../roles/scheduler/core/owner/decisions/effects.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { Attempt } from '../attempts/attempt.js';
 import { mapUpstream } from '../attempts/dispatched-lease.js';

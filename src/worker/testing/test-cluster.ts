@@ -17,7 +17,7 @@ import { leaseAt } from '../../model/output-ledger.js';
 import { isFinal } from '../../model/run.js';
 import { declarationOf } from '../../model/task-declaration.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { DispatchEffect, Effect, PrepareEffect } from '../../roles/scheduler/core/effects.js';
+import type { DispatchEffect, Effect, PrepareEffect } from '../../roles/scheduler/core/owner/decisions/effects.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { type Report, throttleOf } from '../attempts/report.js';

@@ -8,7 +8,7 @@ import type { ErrorCode } from '../../base/errors.js';
 import { resultValue } from '../../model/payload.js';
 import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../roles/scheduler/core/owner/decisions/effects.js';
 import type { OutputLink } from '../output/output-link.js';
 import type { JournalPage, Refusal, Step, StoreAnswer } from '../steps/journal-link.js';
 import { plainEntry } from '../steps/session-steps.js';

@@ -1,5 +1,5 @@
 /** The routes with which a relay in another language submits the rows of an outbox. */
-import { pastKeysMax } from '../../../src/roles/scheduler/core/runs/outbox-keys.js';
+import { pastKeysMax } from '../../../src/roles/scheduler/core/tables/submissions/outbox-keys.js';
 import { openHttpServer } from '../../support/http-server.js';
 import t from '../../support/tap.js';
 

@@ -13,7 +13,7 @@ import { appNamedBy } from '../../../src/model/state-growth.js';
 import type { Range } from '../../../src/net/wire/fields.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { Entry } from '../../../src/roles/broker/history/entry.js';
-import { carryOutline } from '../../../src/roles/scheduler/core/checkpoints/log-space.js';
+import { overlapOf } from '../../../src/roles/scheduler/core/derived/rivals.js';
 import {
   HotWriter,
   newLeasedFields,
@@ -22,10 +22,10 @@ import {
   readLeased,
   readReport,
   readSubmit,
-} from '../../../src/roles/scheduler/core/hot-records.js';
-import { decodeKeys } from '../../../src/roles/scheduler/core/runs/idempotency-keys.js';
-import { labelledPolicy } from '../../../src/roles/scheduler/core/runs/policy-labels.js';
-import { overlapOf } from '../../../src/roles/scheduler/core/runs/rivals.js';
+} from '../../../src/roles/scheduler/core/formats/hot-records.js';
+import { carryOutline } from '../../../src/roles/scheduler/core/tables/log/log-space.js';
+import { labelledPolicy } from '../../../src/roles/scheduler/core/tables/runs/policy-labels.js';
+import { decodeKeys } from '../../../src/roles/scheduler/core/tables/submissions/idempotency-keys.js';
 import { historyEntry } from '../../../src/roles/scheduler/history/history-entry.js';
 import { readRecords, recordLength, writeRecord } from '../../../src/storage/batch/record.js';
 import { walkRecords } from '../../../src/storage/batch/record-walk.js';

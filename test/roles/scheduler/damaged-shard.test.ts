@@ -3,7 +3,7 @@ import type { ServerCall } from '../../../src/net/rpc/service.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import type { AppDirectory } from '../../../src/roles/scheduler/apps/app-directory.js';
 import { AuditService } from '../../../src/roles/scheduler/audit/audit-service.js';
-import { AuditTrail } from '../../../src/roles/scheduler/core/audit/audit-trail.js';
+import { AuditTrail } from '../../../src/roles/scheduler/core/tables/log/audit-trail.js';
 import { QueryService } from '../../../src/roles/scheduler/queries/query-service.js';
 import { ShardDriver } from '../../../src/roles/scheduler/shard/shard-driver.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';

@@ -1,8 +1,8 @@
 import { ErrorCode } from '../../../src/base/errors.js';
 import { fillOf, limitFor } from '../../../src/base/memory-budget.js';
-import { chunkRows } from '../../../src/roles/scheduler/core/runs/chunk-list.js';
+import { chunkRows } from '../../../src/roles/scheduler/core/containers/chunk-list.js';
 
-import { RunTable } from '../../../src/roles/scheduler/core/runs/run-table.js';
+import { RunTable } from '../../../src/roles/scheduler/core/tables/runs/run-table.js';
 import { cgroupMemoryLimit } from '../../../src/runtime/cgroups.js';
 import type { ProcessorContext } from '../../../src/worker/worker.js';
 import { MIB } from '../../support/model-memory.js';

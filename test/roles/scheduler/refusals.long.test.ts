@@ -4,10 +4,13 @@ import { ErrorCode } from '../../../src/base/errors.js';
 import type { AlarmMessage } from '../../../src/model/alarm-rules.js';
 import { replayRulesAdmission, replayRulesBudgets } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { Job } from '../../../src/roles/scheduler/core/jobs/job-table.js';
-import { liveRunsMax } from '../../../src/roles/scheduler/core/jobs/overlap.js';
-import { IdempotencyKeys, idempotencyKeysMax } from '../../../src/roles/scheduler/core/runs/idempotency-keys.js';
+import { liveRunsMax } from '../../../src/roles/scheduler/core/derived/overlap.js';
 import { ShardCore } from '../../../src/roles/scheduler/core/shard-core.js';
+import { Job } from '../../../src/roles/scheduler/core/tables/jobs/job-table.js';
+import {
+  IdempotencyKeys,
+  idempotencyKeysMax,
+} from '../../../src/roles/scheduler/core/tables/submissions/idempotency-keys.js';
 import { BatchClass } from '../../../src/storage/batch/header.js';
 import t, { type Test } from '../../support/tap.js';
 import { appId, encode, everyPlanner, Harness, stored } from './core/harness.js';

@@ -3,7 +3,7 @@
 import { silentLogger } from '../../../src/base/logger.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { Alarms } from '../../../src/roles/scheduler/alarms/alarms.js';
-import { Waiters } from '../../../src/roles/scheduler/core/holds/waiters.js';
+import { Waiters } from '../../../src/roles/scheduler/core/owner/holds/waiters.js';
 import { ErasureRelay } from '../../../src/roles/scheduler/erasure/erasure-relay.js';
 import { RunLogs } from '../../../src/roles/scheduler/history/run-logs.js';
 import { OutputService } from '../../../src/roles/scheduler/output/output-service.js';
@@ -15,7 +15,7 @@ import type { NewRecord } from '../../../src/storage/batch/record.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import t from '../../support/tap.js';
 import { appId, encode, Outcome } from './core/harness.js';
-import { TwinShard } from './core/steps/twin-shard.js';
+import { TwinShard } from './core/replay/steps/twin-shard.js';
 import { MemoryLogs } from './rig.js';
 
 const apps = { nameOf: () => 'shop', isCaughtUp: true, splits: { all: () => [] } } as never;

@@ -3,11 +3,11 @@ import { ErrorCode } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import { floorRelease } from '../../../src/model/releases.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { versionOf } from '../../../src/roles/scheduler/core/versioned.js';
+import { versionOf } from '../../../src/roles/scheduler/core/tables/log/versioned.js';
 import { openHttpServer } from '../../support/http-server.js';
 import t from '../../support/tap.js';
-import { budgetPut } from './core/budgets/budget-shard.js';
 import { appId, Harness } from './core/harness.js';
+import { budgetPut } from './core/owner/budgets/budget-shard.js';
 import { onStage } from './policy-world.js';
 
 interface Subject {

@@ -1,6 +1,6 @@
 import type { Reason } from '../../../src/base/reason.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import { ShardCore } from '../../../src/roles/scheduler/core/shard-core.js';
 import type { NewRecord } from '../../../src/storage/batch/record.js';
 import type { CommittedBatch } from '../../../src/storage/state-machine/task-log.js';

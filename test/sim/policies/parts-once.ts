@@ -1,5 +1,5 @@
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import { SimFailure } from '../../roles/scheduler/core/simulated-scheduler.js';
 import type { Checker, Entry, Ledger, LedgerRun } from './ledger.js';
 

@@ -1,9 +1,9 @@
 import { inEnglish } from '../../../src/base/reason-sentences.js';
 import type { Picker } from '../../../src/discovery/picker.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import type { SessionInfo } from '../../../src/roles/scheduler/core/dispatch/session.js';
-import type { DispatchEffect } from '../../../src/roles/scheduler/core/effects.js';
-import type { Upstream } from '../../../src/roles/scheduler/core/jobs/dependencies.js';
+import type { DispatchEffect } from '../../../src/roles/scheduler/core/owner/decisions/effects.js';
+import type { Upstream } from '../../../src/roles/scheduler/core/owner/jobs/dependencies.js';
+import type { SessionInfo } from '../../../src/roles/scheduler/core/owner/sessions/session.js';
 import { ShardCore, type ShardCoreOptions } from '../../../src/roles/scheduler/core/shard-core.js';
 import type { SeededRandom } from '../../../src/runtime/seeded-random.js';
 import type { NewRecord } from '../../../src/storage/batch/record.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { planJob } from '../../../src/roles/scheduler/core/jobs/job-planner.js';
+import { planJob } from '../../../src/roles/scheduler/core/owner/jobs/job-planner.js';
 import { ShardCore } from '../../../src/roles/scheduler/core/shard-core.js';
 import { worldEpochMs } from '../../../src/runtime/sim/sim-clock.js';
 import type { CommittedBatch } from '../../../src/storage/state-machine/task-log.js';

@@ -5,7 +5,7 @@
 
 import type { Sliced } from '../../../src/base/sliced.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { copyRoomOf } from '../../../src/roles/scheduler/core/checkpoints/freeze.js';
+import { copyRoomOf } from '../../../src/roles/scheduler/core/containers/freeze.js';
 import { LogRewrite } from '../../../src/roles/scheduler/shard/log-rewrite.js';
 import { ShardDriver } from '../../../src/roles/scheduler/shard/shard-driver.js';
 import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';

@@ -6,7 +6,7 @@ import { batchRecordsMax } from '../../../base/limits.js';
 import { BlockFile } from '../../../roles/broker/history/block-file.js';
 import { blockName, parseBlockName, uncovered } from '../../../roles/broker/history/block-ranges.js';
 import { erasureRecords, type HistoryRecord, recordsOf } from '../../../roles/broker/history/block-records.js';
-import { planJob } from '../../../roles/scheduler/core/jobs/job-planner.js';
+import { planJob } from '../../../roles/scheduler/core/owner/jobs/job-planner.js';
 import { ShardCore } from '../../../roles/scheduler/core/shard-core.js';
 import { loadCheckpoint } from '../../../roles/scheduler/shard/shard-loader.js';
 import type { Runtime } from '../../../runtime/runtime.js';

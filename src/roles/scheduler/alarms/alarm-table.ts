@@ -4,7 +4,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { Shard } from '../../../storage/state-machine/shard-runtime.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
-import { tryDecode } from '../core/hot-records.js';
+import { tryDecode } from '../core/formats/hot-records.js';
 
 /** Maximum length of `Outbox.waiting`. Further changes are merged into the last entry. */
 const waitingMax = 1_000;

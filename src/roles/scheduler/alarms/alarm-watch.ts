@@ -6,7 +6,7 @@ import type { taskd } from '../../../net/wire/generated/messages.js';
 import { reasonMessage } from '../../../net/wire/reason-codec.js';
 import type { AlarmFacts, IncompleteUndoFact, RefusalFact, RunFact } from '../core/queries/alarm-facts.js';
 import { alarmKeyOf, type Finding } from '../core/queries/finding.js';
-import { attentionMs } from '../core/runs/incomplete-undos.js';
+import { attentionMs } from '../core/tables/apps/incomplete-undos.js';
 import { type AlarmContext, type ShardView, WaitTimes } from '../findings/scan.js';
 import { scanFindings } from '../findings/shard-findings.js';
 import { type AlarmTable, refreshMs } from './alarm-table.js';

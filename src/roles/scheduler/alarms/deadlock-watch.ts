@@ -1,7 +1,7 @@
 import { inEnglish } from '../../../base/reason-sentences.js';
 import type { AlarmRules } from '../../../model/alarm-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import type { Waiters } from '../core/holds/waiters.js';
+import type { Waiters } from '../core/owner/holds/waiters.js';
 import type { ShardView } from '../findings/scan.js';
 import type { Deadlock, WaitGraph } from '../steps/wait-graph.js';
 import type { AlarmTable } from './alarm-table.js';
@@ -21,7 +21,7 @@ export interface DeadlockSearch {
 
 /**
  * Begins and ends the `deadlock` alarms of one shard: one for each app that has a run in a cycle. Only a call or a
- * waiter (core/holds/waiters.ts) can close a cycle, or lead it out of an app, so the searches begin at these.
+ * waiter (core/owner/holds/waiters.ts) can close a cycle, or lead it out of an app, so the searches begin at these.
  *
  * An alarm begins or ends when two checks in a row agree. The shards are not read at the same instant, and a signal can
  * wake a stuck run for a moment.

@@ -5,7 +5,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { Shard } from '../../../storage/state-machine/shard-runtime.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
-import { tryDecode } from '../core/hot-records.js';
+import { tryDecode } from '../core/formats/hot-records.js';
 import { Placement } from './placement.js';
 
 /**

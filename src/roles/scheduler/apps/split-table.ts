@@ -3,8 +3,8 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
-import { AuditTrail } from '../core/audit/audit-trail.js';
-import { tryDecode } from '../core/hot-records.js';
+import { tryDecode } from '../core/formats/hot-records.js';
+import { AuditTrail } from '../core/tables/log/audit-trail.js';
 import type { BoundApp } from './app-table.js';
 
 /** The shards of an app that is split, or was split before. */

@@ -6,7 +6,7 @@ import type { Peer, ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { type Paging, pageSize } from '../../../runtime/paging.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { type AuditTrail, bytesOf, type KeptEntry } from '../core/audit/audit-trail.js';
+import { type AuditTrail, bytesOf, type KeptEntry } from '../core/tables/log/audit-trail.js';
 import type { QueryService } from '../queries/query-service.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

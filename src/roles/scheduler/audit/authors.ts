@@ -7,8 +7,8 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchBuilder } from '../../../storage/batch/builder.js';
 import { type BatchHeader, batchClass, headerBytes, readHeader } from '../../../storage/batch/header.js';
 import { type RecordHeader, readRecords, type StoredRecord } from '../../../storage/batch/record.js';
-import { noBytes, tryDecode } from '../core/hot-records.js';
-import { isAuditedCommand } from '../core/records/record-types.js';
+import { noBytes, tryDecode } from '../core/formats/hot-records.js';
+import { isAuditedCommand } from '../core/replay/records/record-types.js';
 
 /** `via` is what the client says about itself. */
 export function authorOf({ principal, clientId }: Peer, via = ''): taskd.Author.$Properties {

@@ -12,11 +12,11 @@ import { replayRulesNewest } from '../../../model/replay-rules.js';
 import { checkedTraceparent } from '../../../model/trace-option.js';
 import { lacksBody } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { newSubmitFields, noBytes, readSubmit } from '../core/hot-records.js';
+import { newSubmitFields, noBytes, readSubmit } from '../core/formats/hot-records.js';
 import type { JobSnapshot } from '../core/queries/snapshots.js';
-import { runSpec } from '../core/runs/retry-policy.js';
-import { keysProblem, submitProblem } from '../core/runs/submit-rules.js';
-import { keyRefusal, signalRefusal } from '../core/steps/signals.js';
+import { keyRefusal, signalRefusal } from '../core/replay/steps/signals.js';
+import { runSpec } from '../core/tables/runs/retry-policy.js';
+import { keysProblem, submitProblem } from '../core/tables/submissions/submit-rules.js';
 
 const { CronDialect } = taskd;
 const idempotencyMsDefault = 86_400_000;

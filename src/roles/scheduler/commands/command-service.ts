@@ -18,7 +18,7 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { headersOf, isTypedSubmit, withAuthor } from '../audit/authors.js';
-import { isAuditedCommand } from '../core/records/record-types.js';
+import { isAuditedCommand } from '../core/replay/records/record-types.js';
 import type { MemoryWatch } from '../memory/memory-watch.js';
 import { assertRoom } from '../memory/refusals.js';
 import { checkAccepted, type QueryService, refusalOf } from '../queries/query-service.js';

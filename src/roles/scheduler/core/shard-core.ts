@@ -8,22 +8,26 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
-import type { AuditTrail } from './audit/audit-trail.js';
-import { type ForeignLeases, type LeaseFacts, leaseFacts } from './budgets/payment-desk.js';
 import { Checkpoints } from './checkpoints/checkpoints.js';
-import { isFailedTry } from './dispatch/avoidance.js';
-import type { BlockedWorker } from './dispatch/blocked-workers.js';
-import type { Allowance } from './dispatch/control.js';
-import type { PickerSource } from './dispatch/router.js';
-import { bringsSchedules, type Claim, type Report, type SessionInfo } from './dispatch/session.js';
-import type { StallReport } from './dispatch/stall.js';
-import { type Effect, EffectQueue } from './effects.js';
-import type { Erasures } from './erasure/erasures.js';
-import { HotWriter, newSubmitFields, noBytes, readSubmit, tryDecode } from './hot-records.js';
-import type { JobDirectory } from './jobs/dependencies.js';
-import { Dependencies } from './jobs/dependencies.js';
-import { JobPlanner, type Planner } from './jobs/job-planner.js';
-import { type OwnerServices, Ownership } from './ownership.js';
+import { overlapOf } from './derived/rivals.js';
+import { HotWriter, newSubmitFields, noBytes, readSubmit, tryDecode } from './formats/hot-records.js';
+import { isFailedTry } from './owner/avoidance/avoidance.js';
+import { type ForeignLeases, type LeaseFacts, leaseFacts } from './owner/budgets/payment-desk.js';
+import { type Effect, EffectQueue } from './owner/decisions/effects.js';
+import type { Shortage } from './owner/decisions/shortage.js';
+import type { JobDirectory } from './owner/jobs/dependencies.js';
+import { Dependencies } from './owner/jobs/dependencies.js';
+import { JobPlanner, type Planner } from './owner/jobs/job-planner.js';
+import { type OwnerServices, Ownership } from './owner/ownership.js';
+import type { PickerSource } from './owner/routing/router.js';
+import type { ForeignWork } from './owner/runs/dead-letter-waits.js';
+import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './owner/runs/step-requests.js';
+import { type CheckedThrottles, checkThrottles, throttledBudget } from './owner/runs/throttle-requests.js';
+import type { BlockedWorker } from './owner/sessions/blocked-workers.js';
+import { bringsSchedules, type Claim, type Report, type SessionInfo } from './owner/sessions/session.js';
+import type { StallReport } from './owner/sessions/stall.js';
+import type { HomeTasks } from './owner/tasks/task-copies.js';
+import { TimeSkips } from './owner/time-skips.js';
 import { AlarmFacts } from './queries/alarm-facts.js';
 import { AppEnds } from './queries/app-ends.js';
 import { FailureGroups } from './queries/failure-groups.js';
@@ -31,27 +35,23 @@ import { RunSearch } from './queries/run-search.js';
 import { ShardProblems } from './queries/shard-problems.js';
 import { SlotFacts } from './queries/slot-facts.js';
 import { type DeadlockOf, Views } from './queries/views.js';
-import { isAudited } from './records/record-types.js';
-import { Replayer } from './replayer.js';
-import { deadLettersMax } from './runs/dead-letters.js';
-import { endedRunsMaxDefault, type UnwrittenRuns } from './runs/ended-runs.js';
-import type { GateChecks } from './runs/gate-checks.js';
-import type { GateTable } from './runs/gate-table.js';
-import { overlapOf } from './runs/rivals.js';
-import type { RunOutputs } from './runs/run-outputs.js';
-import { type CheckedThrottles, checkThrottles, throttledBudget } from './runs/throttle-requests.js';
-import type { Hurried, Throttles } from './runs/throttles.js';
+import { isAudited } from './replay/records/record-types.js';
+import { Replayer } from './replay/replayer.js';
 import { ShardMemory } from './shard-memory.js';
-import { ShardState } from './shard-state.js';
-import type { Shortage } from './shortage.js';
-import type { Calls } from './steps/calls.js';
-import type { ForeignWork } from './steps/dead-letter-waits.js';
-import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './steps/step-requests.js';
-import type { Refusal } from './steps/step-rules.js';
-import type { WindDowns } from './steps/wind-downs.js';
-import type { HomeTasks } from './tasks/task-copies.js';
-import type { TaskTable } from './tasks/task-table.js';
-import { TimeSkips } from './time-skips.js';
+import type { Allowance } from './tables/apps/control.js';
+import type { Hurried, Throttles } from './tables/budgets/throttles.js';
+import { deadLettersMax } from './tables/ended/dead-letters.js';
+import { endedRunsMaxDefault, type UnwrittenRuns } from './tables/ended/ended-runs.js';
+import type { Erasures } from './tables/ended/erasures.js';
+import type { GateChecks } from './tables/gates/gate-checks.js';
+import type { GateTable } from './tables/gates/gate-table.js';
+import type { Refusal } from './tables/journals/step-rules.js';
+import type { AuditTrail } from './tables/log/audit-trail.js';
+import type { Calls } from './tables/relations/calls.js';
+import type { RunOutputs } from './tables/relations/run-outputs.js';
+import type { WindDowns } from './tables/relations/wind-downs.js';
+import { ShardState } from './tables/shard-state.js';
+import type { TaskTable } from './tables/tasks/task-table.js';
 
 /** An owner that writes a decision is assumed to have logged the audit entries that are older than this. */
 const ownerLagMsMax = 60_000;
@@ -467,13 +467,13 @@ export class ShardCore {
     });
   }
 
-  /** Queues a claim. The effect `claimed` follows: dispatch/leases.ts says when. */
+  /** Queues a claim. The effect `claimed` follows: leases.ts says when. */
   claim(sessionId: number, claim: Claim, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session !== undefined) this.#owner.leases.claim(session, claim, this.#time(arrivedMonoMs));
   }
 
-  /** Queues a ping. The effect `pong` follows: dispatch/leases.ts says when. The flags are those of `SessionPingRequest`. */
+  /** Queues a ping. The effect `pong` follows: leases.ts says when. The flags are those of `SessionPingRequest`. */
   ping(
     sessionId: number,
     sentMs: number,
@@ -619,7 +619,7 @@ export class ShardCore {
     return checked;
   }
 
-  /** Returns how many of the lease's steps there is memory for. See dispatch/low-memory.ts. */
+  /** Returns how many of the lease's steps there is memory for. See low-memory.ts. */
   admitSteps(appId: number, lease: taskd.LeaseSteps, memory: LowMemoryState | undefined): number {
     const row = leasedRow(this.#state, appId, lease);
     return row === 0 ? lease.steps.length : this.#owner.lowMemory.admitSteps(row, lease, memory);

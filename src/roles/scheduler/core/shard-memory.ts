@@ -1,10 +1,10 @@
 import { replayRulesDefaults } from '../../../model/replay-rules.js';
 import type { TypedRecord } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { addAppBytes, sample } from './app-bytes.js';
-import { noBytes, tryDecode } from './hot-records.js';
-import { rowOf } from './records/record-types.js';
-import type { ShardState } from './shard-state.js';
+import { noBytes, tryDecode } from './formats/hot-records.js';
+import { addAppBytes, sample } from './queries/app-bytes.js';
+import { recordRowOf } from './replay/records/record-types.js';
+import type { ShardState } from './tables/shard-state.js';
 
 const { RunState } = taskd;
 const liveStates = [RunState.SCHEDULED, RunState.READY, RunState.RETRY_WAIT, RunState.RUNNING, RunState.CANCELLING];
@@ -99,14 +99,14 @@ export class ShardMemory {
   /** The app of the run that a client's record names, if it names one that the shard has. */
   appOfRunIn({ type, value = noBytes }: TypedRecord): number | undefined {
     const { queues, journals } = this.#state;
-    const run = tryDecode(rowOf(type)!.codec, value)?.run;
+    const run = tryDecode(recordRowOf(type)!.codec, value)?.run;
     const row = run === undefined ? 0 : journals.rowFor(run);
     return row === 0 ? undefined : queues.of(row).app.id;
   }
 
   /** Asks the row of a client's addition. A malformed one takes no place, because replay refuses it. */
   hasPlaceFor({ type, value = noBytes }: TypedRecord): boolean {
-    const { codec, hasPlace } = rowOf(type)!;
+    const { codec, hasPlace } = recordRowOf(type)!;
     const message = tryDecode(codec, value);
     return message === undefined || hasPlace!(this.#state, message);
   }

@@ -4,7 +4,7 @@
  */
 import { eachOf, type Sliced } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { type AuditTrail, bytesOf } from '../core/audit/audit-trail.js';
+import { type AuditTrail, bytesOf } from '../core/tables/log/audit-trail.js';
 
 const namedMax = 10;
 

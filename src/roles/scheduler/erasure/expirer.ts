@@ -1,6 +1,6 @@
 /**
- * Retention uses the stages of an erasure (see core/erasure/erasures.ts). The owner lists the expired runs in a
- * RunsExpired, and replay erases and forgets them. core/erasure/expiry.ts says which results must stay longer. The
+ * Retention uses the stages of an erasure (see core/tables/ended/erasures.ts). The owner lists the expired runs in a
+ * RunsExpired, and replay erases and forgets them. core/derived/expiry.ts says which results must stay longer. The
  * history applies the retention to its own copies.
  *
  * What others need of an expired run is stored with them, so it needs no cleanup of its own. Descendants have the ids
@@ -11,10 +11,10 @@ import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { inParts } from '../core/checkpoints/section.js';
-import type { App } from '../core/dispatch/ready-queue.js';
-import { unrelayedMax } from '../core/erasure/erasures.js';
-import type { ExpiryQuery } from '../core/erasure/expiry.js';
+import type { ExpiryQuery } from '../core/derived/expiry.js';
+import { inParts } from '../core/formats/section.js';
+import type { App } from '../core/tables/apps/ready-queue.js';
+import { unrelayedMax } from '../core/tables/ended/erasures.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 

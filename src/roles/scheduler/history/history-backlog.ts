@@ -2,9 +2,9 @@ import type { Sliced } from '../../../base/sliced.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { inSlices } from '../../../runtime/slices.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
-import { planJob } from '../core/jobs/job-planner.js';
-import type { EndPosition } from '../core/runs/ended-runs.js';
+import { planJob } from '../core/owner/jobs/job-planner.js';
 import { ShardCore } from '../core/shard-core.js';
+import type { EndPosition } from '../core/tables/ended/ended-runs.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { loadCheckpoint, readLog } from '../shard/shard-loader.js';
 

@@ -4,7 +4,7 @@ import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { ShardCore } from '../core/shard-core.js';
-import type { Timeline } from '../core/steps/timeline.js';
+import type { Timeline } from '../core/tables/ended/timeline.js';
 import { detachOfRun } from '../queries/detached-trailers.js';
 import { type RunDetails, runDetails, statusIn } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

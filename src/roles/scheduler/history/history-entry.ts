@@ -5,7 +5,7 @@ import { FieldWriter, fieldBytesMax, textBytesMax } from '../../../net/wire/fiel
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { encodeBriefly } from '../../../net/wire/protobuf.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
-import { outputCount } from '../core/runs/run-outputs.js';
+import { outputCount } from '../core/tables/relations/run-outputs.js';
 import type { RunDetails } from '../queries/run-view.js';
 
 const fields = new FieldWriter();

@@ -30,7 +30,7 @@ import type { Runtime } from '../../../runtime/runtime.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import type { WarningEffect } from '../core/effects.js';
+import type { WarningEffect } from '../core/owner/decisions/effects.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { QueryService } from '../queries/query-service.js';
 import { checkMayViewApp, checkMayWork } from '../rights.js';

@@ -4,7 +4,7 @@ import { historyPayloadBytesMax, historyPieceBytes, historyValuesBytesMax } from
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { encodeBriefly } from '../../../net/wire/protobuf.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
-import type { Timeline } from '../core/steps/timeline.js';
+import type { Timeline } from '../core/tables/ended/timeline.js';
 import { withValueDetached } from '../queries/detached-trailers.js';
 import type { RunDetails } from '../queries/run-view.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

@@ -31,7 +31,7 @@ import {
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { MemoryGauge } from '../../../runtime/memory.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import { rowOf } from '../core/records/record-types.js';
+import { recordRowOf } from '../core/replay/records/record-types.js';
 import { backlogMin } from '../core/shard-memory.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { LoadProgress } from './load-progress.js';
@@ -192,7 +192,7 @@ export class MemoryWatch implements StateAdmission {
     let bytes = 0;
     for (const record of records) {
       bytes += growthBytes(record);
-      if (isShort && rowOf(record.type)?.mayFreeMuch) this.#hasFreed = true;
+      if (isShort && recordRowOf(record.type)?.mayFreeMuch) this.#hasFreed = true;
       if (record.type === taskd.RecordType.JOB_PUT || record.type === taskd.RecordType.JOB_STAGED)
         this.#copiedBytes += record.value?.length ?? 0;
     }
@@ -343,6 +343,6 @@ export class MemoryWatch implements StateAdmission {
  * so it can delay a request, but never causes a refusal.
  */
 function growthBytes({ type, value }: TypedRecord): number {
-  const row = rowOf(type);
+  const row = recordRowOf(type);
   return row === undefined || row.growth === 'none' ? 0 : 1_024 + (value?.length ?? 0) * row.expansion;
 }

@@ -1,5 +1,5 @@
 /**
- * Low memory stops the *heavy* apps first. core/app-bytes.ts estimates each app's memory after a garbage collection,
+ * Low memory stops the *heavy* apps first. core/queries/app-bytes.ts estimates each app's memory after a garbage collection,
  * and `levelFor` gives the level that counts for an app.
  */
 import type { TaskdError } from '../../../base/errors.js';

@@ -23,7 +23,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
-import { type OutputPlan, outputCount } from '../core/runs/run-outputs.js';
+import { type OutputPlan, outputCount } from '../core/tables/relations/run-outputs.js';
 import { keyOf, type RunLogs } from '../history/run-logs.js';
 import { SharedRoom } from '../history/shared-room.js';
 import { forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';

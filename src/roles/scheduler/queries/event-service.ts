@@ -11,7 +11,7 @@ import { pageSize } from '../../../runtime/paging.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { EventPosition } from '../core/queries/app-ends.js';
-import { isAfter } from '../core/runs/ended-runs.js';
+import { isAfter } from '../core/tables/ended/ended-runs.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import type { SchedulerDeps } from '../scheduler-deps.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

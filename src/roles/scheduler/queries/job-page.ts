@@ -3,7 +3,7 @@ import { searchText } from '../../../base/search-text.js';
 import type { Sliced } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { pageSize } from '../../../runtime/paging.js';
-import type { Job } from '../core/jobs/job-table.js';
+import type { Job } from '../core/tables/jobs/job-table.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { jobView } from './run-view.js';
 

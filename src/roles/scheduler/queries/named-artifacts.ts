@@ -13,7 +13,7 @@ import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { inSlices } from '../../../runtime/slices.js';
-import { type CopyRoom, Freeze, thawed } from '../core/checkpoints/freeze.js';
+import { type CopyRoom, Freeze, thawed } from '../core/containers/freeze.js';
 import type { Cleaner } from '../shard/cleaner.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { checkAwaited, type QueryService } from './query-service.js';

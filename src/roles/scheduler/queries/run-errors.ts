@@ -1,8 +1,8 @@
 import { errorLine, withoutStack } from '../../../base/error-text.js';
 import { partsOfDescription } from '../../../base/thrown.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import { noBytes, tryDecode } from '../core/hot-records.js';
-import type { RunError } from '../core/queries/run-error.js';
+import type { RunError } from '../core/derived/run-error.js';
+import { noBytes, tryDecode } from '../core/formats/hot-records.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { runOutcome } from './run-view.js';
 

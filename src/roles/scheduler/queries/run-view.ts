@@ -7,14 +7,14 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import { reasonMessage } from '../../../net/wire/reason-codec.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { formatOneWarning } from '../../../timer/cron-plan.js';
-import { newReportFields, noBytes, readReport, tryDecode } from '../core/hot-records.js';
-import { jobRunProblem } from '../core/jobs/job-machine.js';
+import { expiredError, lostError, overdueError, unstoppedError } from '../core/derived/end-texts.js';
+import { newReportFields, noBytes, readReport, tryDecode } from '../core/formats/hot-records.js';
+import { orphanError } from '../core/owner/runs/orphans.js';
 import type { JobSnapshot, RunSnapshot } from '../core/queries/snapshots.js';
-import { argumentsOf, digestIn } from '../core/runs/arguments-cache.js';
-import { expiredError, lostError, overdueError, unstoppedError } from '../core/runs/end-texts.js';
-import { orphanError } from '../core/runs/orphans.js';
-import { behindCallerError } from '../core/runs/run-lines.js';
-import { outputCount } from '../core/runs/run-outputs.js';
+import { jobRunProblem } from '../core/replay/jobs/job-machine.js';
+import { behindCallerError } from '../core/tables/relations/run-lines.js';
+import { outputCount } from '../core/tables/relations/run-outputs.js';
+import { argumentsOf, digestIn } from '../core/tables/runs/arguments-cache.js';
 
 type RunView = taskd.RunView.$Properties;
 

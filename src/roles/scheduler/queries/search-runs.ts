@@ -16,7 +16,7 @@ import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import type { SearchQuery } from '../core/queries/run-search.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
-import type { Position } from '../core/runs/run-order.js';
+import type { Position } from '../core/tables/runs/run-order.js';
 import type { HistoryWriter } from '../history/history-writer.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

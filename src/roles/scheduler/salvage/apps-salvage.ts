@@ -9,7 +9,7 @@ import { type DamagedLog, isLost, type Loss, type NewLog } from '../../../storag
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
 import { AppTable } from '../apps/app-table.js';
 import { SplitTable } from '../apps/split-table.js';
-import { tryDecode } from '../core/hot-records.js';
+import { tryDecode } from '../core/formats/hot-records.js';
 import { recordAt } from './bridges.js';
 
 const { RecordType } = taskd;

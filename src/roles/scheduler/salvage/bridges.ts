@@ -13,11 +13,11 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import { isLost, type LostRange } from '../../../storage/state-machine/damaged-log.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
-import { noBytes, tryDecode } from '../core/hot-records.js';
-import { JobPlanner, planJob } from '../core/jobs/job-planner.js';
-import type { Job } from '../core/jobs/job-table.js';
-import type { Replayer } from '../core/replayer.js';
-import type { Tables } from '../core/shard-state.js';
+import { noBytes, tryDecode } from '../core/formats/hot-records.js';
+import { JobPlanner, planJob } from '../core/owner/jobs/job-planner.js';
+import type { Replayer } from '../core/replay/replayer.js';
+import type { Job } from '../core/tables/jobs/job-table.js';
+import type { Tables } from '../core/tables/shard-state.js';
 
 const { RecordType } = taskd;
 

@@ -6,7 +6,7 @@
  * - If a journal refers to a lost record, the step is known to be lost. The run is listed and becomes a dead letter.
  */
 import { taskd } from '../../../net/wire/generated/messages.js';
-import type { Journal, ReadonlyJournal } from '../core/steps/journal.js';
+import type { Journal, ReadonlyJournal } from '../core/tables/journals/journal.js';
 
 const { StepKind } = taskd;
 

@@ -5,9 +5,9 @@
 
 import { referenceName } from '../../../model/policy-rules.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import { JobPlanner, planJob } from '../core/jobs/job-planner.js';
-import type { Job } from '../core/jobs/job-table.js';
-import type { Tables } from '../core/shard-state.js';
+import { JobPlanner, planJob } from '../core/owner/jobs/job-planner.js';
+import type { Job } from '../core/tables/jobs/job-table.js';
+import type { Tables } from '../core/tables/shard-state.js';
 
 /** What the history says about a run of a job. */
 export interface PastRun {

@@ -30,16 +30,16 @@ import {
   type NewLog,
 } from '../../../storage/state-machine/damaged-log.js';
 import { Checkpoints } from '../core/checkpoints/checkpoints.js';
-import { carryOf, copiesIn } from '../core/checkpoints/log-space.js';
-import { packNumbers, unpackNumbers } from '../core/checkpoints/packed-numbers.js';
-import { inParts } from '../core/checkpoints/section.js';
-import { noBytes, tryDecode } from '../core/hot-records.js';
-import { Replayer } from '../core/replayer.js';
-import { putIn } from '../core/runs/arguments-cache.js';
-import { deadLettersMax } from '../core/runs/dead-letters.js';
-import { endedRunsMaxDefault } from '../core/runs/ended-runs.js';
-import { Trait } from '../core/runs/run-table.js';
-import { ShardState } from '../core/shard-state.js';
+import { noBytes, tryDecode } from '../core/formats/hot-records.js';
+import { packNumbers, unpackNumbers } from '../core/formats/packed-numbers.js';
+import { inParts } from '../core/formats/section.js';
+import { Replayer } from '../core/replay/replayer.js';
+import { deadLettersMax } from '../core/tables/ended/dead-letters.js';
+import { endedRunsMaxDefault } from '../core/tables/ended/ended-runs.js';
+import { carryOf, copiesIn } from '../core/tables/log/log-space.js';
+import { putIn } from '../core/tables/runs/arguments-cache.js';
+import { Trait } from '../core/tables/runs/run-table.js';
+import { ShardState } from '../core/tables/shard-state.js';
 import { cleanerPace } from '../shard/cleaner.js';
 import { copyBytesMax } from '../shard/log-rewrite.js';
 import { Bridges, type JobName, recordAt } from './bridges.js';

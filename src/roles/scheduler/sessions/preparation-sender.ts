@@ -1,8 +1,8 @@
 import { isTaskdError, Retry } from '../../../base/errors.js';
 import { needsTypes } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
-import type { PrepareEffect } from '../core/effects.js';
-import { argumentsOf } from '../core/runs/arguments-cache.js';
+import type { PrepareEffect } from '../core/owner/decisions/effects.js';
+import { argumentsOf } from '../core/tables/runs/arguments-cache.js';
 import type { RecordReader } from '../shard/record-reader.js';
 import type { SessionService } from './session-service.js';
 

@@ -12,9 +12,9 @@ import { formatAddress } from '../../../runtime/net.js';
 import type { Runtime } from '../../../runtime/runtime.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import { authorOf } from '../audit/authors.js';
+import { offeredSet } from '../core/owner/sessions/offered-set.js';
+import { offeredTasks } from '../core/owner/sessions/offered-tasks.js';
 import type { ShardCore } from '../core/shard-core.js';
-import { offeredSet } from '../core/tasks/offered-set.js';
-import { offeredTasks } from '../core/tasks/offered-tasks.js';
 import { type LastRead, SessionStream } from './session-stream.js';
 
 /** Maximum number of leases per worker. */

@@ -4,8 +4,8 @@ import { listsLength } from '../../../model/labels.js';
 import { replayRulesLibraries } from '../../../model/replay-rules.js';
 import type { Peer, ServerCall, ServerStream } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
-import type { Effect } from '../core/effects.js';
-import type { UntypedInput } from '../core/steps/journal.js';
+import type { Effect } from '../core/owner/decisions/effects.js';
+import type { UntypedInput } from '../core/tables/journals/journal.js';
 import { withArgumentsDetached, withResultDetached } from '../queries/detached-trailers.js';
 
 type Push = taskd.SessionPush.$Properties;

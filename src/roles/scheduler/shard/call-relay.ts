@@ -25,7 +25,6 @@ import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord } from '../../../storage/batch/record.js';
 import type { TaskLog } from '../../../storage/state-machine/task-log.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { childIn } from '../core/runs/arguments-cache.js';
 import {
   type Call,
   type CallId,
@@ -34,8 +33,9 @@ import {
   type Guest,
   peerOf,
   type RemoteCall,
-} from '../core/steps/calls.js';
-import type { WindDown } from '../core/steps/wind-downs.js';
+} from '../core/tables/relations/calls.js';
+import type { WindDown } from '../core/tables/relations/wind-downs.js';
+import { childIn } from '../core/tables/runs/arguments-cache.js';
 import { childOutcome, erasedChild } from '../queries/run-view.js';
 import type { RecordReader } from './record-reader.js';
 import type { ShardDriver } from './shard-driver.js';

@@ -5,8 +5,8 @@
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { CommittedBatch } from '../../../storage/state-machine/task-log.js';
-import { carryOutline } from '../core/checkpoints/log-space.js';
-import { tryDecode } from '../core/hot-records.js';
+import { tryDecode } from '../core/formats/hot-records.js';
+import { carryOutline } from '../core/tables/log/log-space.js';
 
 const { RecordType } = taskd;
 

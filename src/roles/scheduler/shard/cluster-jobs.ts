@@ -2,13 +2,13 @@ import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { formatRunId } from '../../../model/run-id.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import type { DispatchEffect } from '../core/effects.js';
-import type { JobDirectory, Upstream } from '../core/jobs/dependencies.js';
+import type { DispatchEffect } from '../core/owner/decisions/effects.js';
+import type { JobDirectory, Upstream } from '../core/owner/jobs/dependencies.js';
 import { runOutcome } from '../queries/run-view.js';
 import type { InputReader } from '../sessions/dispatch-sender.js';
 import type { ShardDriver } from './shard-driver.js';
 
-/** Gives each shard of a scheduler access to the jobs of the other shards. See core/jobs/dependencies.ts. */
+/** Gives each shard of a scheduler access to the jobs of the other shards. See core/owner/jobs/dependencies.ts. */
 export class ClusterJobs implements JobDirectory, InputReader {
   readonly #apps: AppDirectory;
   readonly #drivers: () => readonly ShardDriver[];

@@ -11,10 +11,10 @@ import { elapse } from '../../../runtime/waiting.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../storage/batch/record.js';
 import type { Checkpoints } from '../core/checkpoints/checkpoints.js';
-import type { CopyRoom } from '../core/checkpoints/freeze.js';
 import type { FrozenState, Reading } from '../core/checkpoints/frozen-state.js';
-import { carryOf } from '../core/checkpoints/log-space.js';
-import { noBytes } from '../core/hot-records.js';
+import type { CopyRoom } from '../core/containers/freeze.js';
+import { noBytes } from '../core/formats/hot-records.js';
+import { carryOf } from '../core/tables/log/log-space.js';
 import type { ShardDriver } from './shard-driver.js';
 
 const { RecordType } = taskd;

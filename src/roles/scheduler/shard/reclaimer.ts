@@ -19,7 +19,7 @@ import { filtered, lastAtMost } from '../../../base/number-list.js';
 import { eachOf, type Sliced } from '../../../base/sliced.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import type { Forgettable } from '../core/runs/needed-records.js';
+import type { Forgettable } from '../core/derived/needed-records.js';
 import type { LogRewrite } from './log-rewrite.js';
 import { RecordSizes } from './record-sizes.js';
 import type { ShardDriver } from './shard-driver.js';

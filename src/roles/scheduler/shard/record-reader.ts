@@ -5,7 +5,7 @@ import { isAmple, type MemoryLimited, poolBytes } from '../../../base/pool-sizes
 import type { Clock } from '../../../runtime/clock.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../../storage/state-machine/task-log.js';
-import { copiesIn, type LogSpace } from '../core/checkpoints/log-space.js';
+import { copiesIn, type LogSpace } from '../core/tables/log/log-space.js';
 
 /** Maximum number of records that can be requested at the same time. */
 export const requestsMax = 100_000;

@@ -12,7 +12,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { StoredRecord } from '../../../storage/batch/record.js';
 import type { CommittedBatch, TaskLog } from '../../../storage/state-machine/task-log.js';
-import { noBytes } from '../core/hot-records.js';
+import { noBytes } from '../core/formats/hot-records.js';
 import type { ShardCore } from '../core/shard-core.js';
 import { checkpointsIn, type Read } from './checkpoint-search.js';
 import { LoadQueue } from './load-queue.js';

@@ -2,9 +2,9 @@ import type { Logger } from '../../../base/logger.js';
 import { formatRunId } from '../../../model/run-id.js';
 import { RateLimitedLog } from '../../../net/rpc/rate-limited-log.js';
 import type { Runtime } from '../../../runtime/runtime.js';
-import type { Effect, Notice } from '../core/effects.js';
-import { lostWorkerRemedy } from '../core/runs/retry-policy.js';
+import type { Effect, Notice } from '../core/owner/decisions/effects.js';
 import type { ShardCore } from '../core/shard-core.js';
+import { lostWorkerRemedy } from '../core/tables/runs/retry-policy.js';
 
 /** A problem is logged when it first occurs, and then once per this many occurrences. */
 const logEach = 1_000;

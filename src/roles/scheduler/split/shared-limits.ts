@@ -16,7 +16,7 @@ import { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { Split, SplitTable } from '../apps/split-table.js';
-import type { OtherShards } from '../core/runs/gate-checks.js';
+import type { OtherShards } from '../core/tables/gates/gate-checks.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 
 const turnMs = 1_000;

@@ -1,7 +1,7 @@
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { BatchClass } from '../../../storage/batch/header.js';
 import type { SplitTable } from '../apps/split-table.js';
-import type { Throttle } from '../core/dispatch/throttle.js';
+import type { Throttle } from '../core/tables/apps/throttle.js';
 import { PerEpoch } from '../shard/per-epoch.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 

@@ -6,7 +6,7 @@ import { formatRunId } from '../../../model/run-id.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import type { Receipt } from '../core/steps/receipts.js';
+import type { Receipt } from '../core/tables/journals/receipts.js';
 import { withValueDetached } from '../queries/detached-trailers.js';
 import { checkAccepted, forgetOnCancel, type QueryService, waiterOf } from '../queries/query-service.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

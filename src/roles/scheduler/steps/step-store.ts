@@ -21,7 +21,7 @@ import type { NewRecord } from '../../../storage/batch/record.js';
 import type { AppDirectory } from '../apps/app-directory.js';
 import { checkedSubmit } from '../commands/command-fields.js';
 import type { ShardCore } from '../core/shard-core.js';
-import type { Refusal } from '../core/steps/step-rules.js';
+import type { Refusal } from '../core/tables/journals/step-rules.js';
 import type { Pressure } from '../memory/refusals.js';
 
 const { StepKind } = taskd;

@@ -3,11 +3,12 @@
  * assumes that all callers are stuck. It then removes each one that awaits a child that could still end, until there
  * is none. Whatever this process can't see counts as able to end.
  */
-import type { Budget, Charge } from '../core/budgets/budget.js';
-import type { ReadyQueue } from '../core/dispatch/ready-queue.js';
-import type { SessionInfo } from '../core/dispatch/session.js';
+
+import type { RunAddress } from '../core/derived/run-address.js';
+import type { SessionInfo } from '../core/owner/sessions/session.js';
 import type { Needs, SlotFacts, Taker } from '../core/queries/slot-facts.js';
-import type { RunAddress } from '../core/steps/run-address.js';
+import type { Budget, Charge } from '../core/tables/apps/budget.js';
+import type { ReadyQueue } from '../core/tables/apps/ready-queue.js';
 
 export interface Caller extends RunAddress {
   readonly token: number;

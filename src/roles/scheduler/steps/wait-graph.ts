@@ -1,13 +1,13 @@
 /**
- * Finds runs that wait for each other, in all shards. The holds in core/holds/ have the edges. A run is *stuck* if every
+ * Finds runs that wait for each other, in all shards. The holds in core/owner/holds/ have the edges. A run is *stuck* if every
  * run that it reaches has blockers. So a search ends at the first run that has none, which is usually a few edges away.
  *
  * From a stuck run, the way along each run's lowest blocker leads into a cycle. That cycle is the run's *deadlock*, and
  * is the same in each scheduler.
  */
 import { formatRunId } from '../../../model/run-id.js';
-import type { Blockers } from '../core/holds/blockers.js';
-import type { RunAddress } from '../core/steps/run-address.js';
+import type { RunAddress } from '../core/derived/run-address.js';
+import type { Blockers } from '../core/owner/holds/blockers.js';
 
 /** How many runs of a cycle are named. */
 export const namedMax = 8;

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../runtime/clock.js';
-import type { SessionInfo } from '../core/dispatch/session.js';
+import type { SessionInfo } from '../core/owner/sessions/session.js';
 
 /** The latest list that each worker has sent. A list is dropped unless it is renewed within `keptMs`. */
 export class WorkerLists<T> {

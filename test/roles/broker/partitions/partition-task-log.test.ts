@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
-import { LogSpace } from '../../../../src/roles/scheduler/core/checkpoints/log-space.js';
+import { LogSpace } from '../../../../src/roles/scheduler/core/tables/log/log-space.js';
 import { RecordReader } from '../../../../src/roles/scheduler/shard/record-reader.js';
 import { nodeRuntime } from '../../../../src/runtime/node/node-runtime.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';

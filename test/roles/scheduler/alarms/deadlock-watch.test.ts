@@ -1,7 +1,7 @@
 import { AlarmRules, withDefaultRules } from '../../../../src/model/alarm-rules.js';
 import { AlarmTable } from '../../../../src/roles/scheduler/alarms/alarm-table.js';
 import { DeadlockWatch } from '../../../../src/roles/scheduler/alarms/deadlock-watch.js';
-import { Waiters } from '../../../../src/roles/scheduler/core/holds/waiters.js';
+import { Waiters } from '../../../../src/roles/scheduler/core/owner/holds/waiters.js';
 import type { ShardView } from '../../../../src/roles/scheduler/findings/scan.js';
 import { WaitGraph } from '../../../../src/roles/scheduler/steps/wait-graph.js';
 import t from '../../../support/tap.js';

@@ -7,7 +7,7 @@ import {
   readLeased,
   readReport,
   readSubmit,
-} from '../../../../src/roles/scheduler/core/hot-records.js';
+} from '../../../../src/roles/scheduler/core/formats/hot-records.js';
 import fc from '../../../support/seeded-check.js';
 import t from '../../../support/tap.js';
 

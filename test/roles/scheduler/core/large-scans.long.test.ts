@@ -1,11 +1,11 @@
 import { atOnce } from '../../../../src/base/sliced.js';
 import { MemoryLevel } from '../../../../src/model/state-growth.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { tiesMax } from '../../../../src/roles/scheduler/core/runs/ended-runs.js';
+import { tiesMax } from '../../../../src/roles/scheduler/core/tables/ended/ended-runs.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness } from './harness.js';
-import { result, StepShard, sleep } from './steps/step-shard.js';
+import { result, StepShard, sleep } from './replay/steps/step-shard.js';
 
 const removal = { type: taskd.RecordType.APP_DELETE, value: taskd.AppDelete.encode({ appId, force: true }).finish() };
 const start = { cause: -1, run: -1 };

@@ -1,8 +1,8 @@
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { JobTable } from '../../../../src/roles/scheduler/core/jobs/job-table.js';
-import { chunkRows } from '../../../../src/roles/scheduler/core/runs/chunk-list.js';
-import { OptionalColumn } from '../../../../src/roles/scheduler/core/runs/columns.js';
-import { OffsetIndex } from '../../../../src/roles/scheduler/core/runs/offset-index.js';
+import { chunkRows } from '../../../../src/roles/scheduler/core/containers/chunk-list.js';
+import { OptionalColumn } from '../../../../src/roles/scheduler/core/containers/columns.js';
+import { OffsetIndex } from '../../../../src/roles/scheduler/core/containers/offset-index.js';
+import { JobTable } from '../../../../src/roles/scheduler/core/tables/jobs/job-table.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness, Outcome, RunState } from './harness.js';

@@ -1,7 +1,7 @@
 /** A new owner of a shard is never laxer than the old one, however it has got its state. */
 
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { encode, Harness, Outcome } from './harness.js';

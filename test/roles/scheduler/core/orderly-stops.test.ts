@@ -1,7 +1,7 @@
 import { replayRulesStops } from '../../../../src/model/replay-rules.js';
 import type { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { stopsMax } from '../../../../src/roles/scheduler/core/runs/retry-policy.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
+import { stopsMax } from '../../../../src/roles/scheduler/core/tables/runs/retry-policy.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { encode, everyPlanner, Harness, Outcome, RunState, stored } from './harness.js';

@@ -1,5 +1,5 @@
 import { replayRulesBegun, replayRulesRequests } from '../../../../src/model/replay-rules.js';
-import { RequestIds } from '../../../../src/roles/scheduler/core/request-ids.js';
+import { RequestIds } from '../../../../src/roles/scheduler/core/tables/log/request-ids.js';
 import t from '../../../support/tap.js';
 import { encode, Harness } from './harness.js';
 

@@ -1,5 +1,5 @@
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { argumentsOf } from '../../../../src/roles/scheduler/core/runs/arguments-cache.js';
+import { argumentsOf } from '../../../../src/roles/scheduler/core/tables/runs/arguments-cache.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { encode, Harness, Outcome, RunState, stored } from './harness.js';

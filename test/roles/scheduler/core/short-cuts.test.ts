@@ -2,11 +2,11 @@
 import protobufjs from 'protobufjs/minimal.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
 import protobuf from '../../../../src/net/wire/protobuf.js';
-import { ReadyQueues } from '../../../../src/roles/scheduler/core/dispatch/ready-queue.js';
-import { isSameRoute, type Route } from '../../../../src/roles/scheduler/core/dispatch/route.js';
-import { labelledPolicy } from '../../../../src/roles/scheduler/core/runs/policy-labels.js';
-import { PolicyTable } from '../../../../src/roles/scheduler/core/runs/policy-table.js';
-import { RunTable } from '../../../../src/roles/scheduler/core/runs/run-table.js';
+import { ReadyQueues } from '../../../../src/roles/scheduler/core/tables/apps/ready-queue.js';
+import { isSameRoute, type Route } from '../../../../src/roles/scheduler/core/tables/apps/route.js';
+import { labelledPolicy } from '../../../../src/roles/scheduler/core/tables/runs/policy-labels.js';
+import { PolicyTable } from '../../../../src/roles/scheduler/core/tables/runs/policy-table.js';
+import { RunTable } from '../../../../src/roles/scheduler/core/tables/runs/run-table.js';
 import t from '../../../support/tap.js';
 
 /** Yields `bytes` cut at each length, and with each byte replaced. */

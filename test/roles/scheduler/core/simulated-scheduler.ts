@@ -1,7 +1,7 @@
 import { replayRulesFirst, replayRulesNewest } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import type { Claim } from '../../../../src/roles/scheduler/core/dispatch/session.js';
-import type { DispatchEffect, Effect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect, Effect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
+import type { Claim } from '../../../../src/roles/scheduler/core/owner/sessions/session.js';
 import { ShardCore, type ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../src/storage/batch/record.js';

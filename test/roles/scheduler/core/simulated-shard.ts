@@ -1,5 +1,5 @@
-import type { SessionInfo } from '../../../../src/roles/scheduler/core/dispatch/session.js';
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
+import type { SessionInfo } from '../../../../src/roles/scheduler/core/owner/sessions/session.js';
 import type { ShardCore, ShardCoreOptions } from '../../../../src/roles/scheduler/core/shard-core.js';
 import type { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';

@@ -1,6 +1,6 @@
 import type { taskd } from '../../../../src/net/wire/generated/messages.js';
-import type { Claim, SessionInfo } from '../../../../src/roles/scheduler/core/dispatch/session.js';
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
+import type { Claim, SessionInfo } from '../../../../src/roles/scheduler/core/owner/sessions/session.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import { HeldLease, LeaseCore, LeasePhase, sessionValidMs } from '../../../../src/worker/lease-core.js';
 import { Slots } from '../../../../src/worker/slots.js';

@@ -20,7 +20,7 @@
  */
 
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { SeededRandom } from '../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';

@@ -1,11 +1,11 @@
 import { replayRulesSteps } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import { runOutcome } from '../../../../src/roles/scheduler/queries/run-view.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness, Outcome, RunState } from './harness.js';
-import { TwinShard } from './steps/twin-shard.js';
+import { TwinShard } from './replay/steps/twin-shard.js';
 
 const policy = { startWithinMs: 5_000 };
 const retry = { delaysMs: [60_000] };

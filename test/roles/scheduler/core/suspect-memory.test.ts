@@ -1,4 +1,4 @@
-import { LowMemory } from '../../../../src/roles/scheduler/core/dispatch/low-memory.js';
+import { LowMemory } from '../../../../src/roles/scheduler/core/owner/leases/low-memory.js';
 import t from '../../../support/tap.js';
 import { encode, Harness, Outcome } from './harness.js';
 

@@ -1,11 +1,11 @@
 import { replayRulesBudgets } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { appId, encode, type Harness, Outcome, RunState } from './harness.js';
-import { result, StepShard } from './steps/step-shard.js';
-import { TwinShard } from './steps/twin-shard.js';
+import { result, StepShard } from './replay/steps/step-shard.js';
+import { TwinShard } from './replay/steps/twin-shard.js';
 
 const { RecordType } = taskd;
 const dayMs = 86_400_000;

@@ -1,6 +1,6 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { Verdicts } from '../../../../src/roles/scheduler/core/verdicts.js';
+import { Verdicts } from '../../../../src/roles/scheduler/core/tables/log/verdicts.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness, Outcome } from './harness.js';
 

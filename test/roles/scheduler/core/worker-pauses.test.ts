@@ -1,6 +1,6 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { replayRulesShares } from '../../../../src/model/replay-rules.js';
-import { pausedWorkersMax } from '../../../../src/roles/scheduler/core/dispatch/pauses.js';
+import { pausedWorkersMax } from '../../../../src/roles/scheduler/core/tables/apps/pauses.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import t from '../../../support/tap.js';
 import { appId, encode, Harness, RunState } from './harness.js';

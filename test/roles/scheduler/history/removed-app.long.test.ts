@@ -1,6 +1,6 @@
 import { parseRunId } from '../../../../src/model/run-id.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { tiesMax } from '../../../../src/roles/scheduler/core/runs/ended-runs.js';
+import { tiesMax } from '../../../../src/roles/scheduler/core/tables/ended/ended-runs.js';
 import { HistoryBacklog } from '../../../../src/roles/scheduler/history/history-backlog.js';
 import { readLog } from '../../../../src/roles/scheduler/shard/shard-loader.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';

@@ -1,8 +1,8 @@
 import { replayRulesNewest } from '../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { copiesIn } from '../../../../src/roles/scheduler/core/checkpoints/log-space.js';
-import { planJob } from '../../../../src/roles/scheduler/core/jobs/job-planner.js';
+import { planJob } from '../../../../src/roles/scheduler/core/owner/jobs/job-planner.js';
 import { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
+import { copiesIn } from '../../../../src/roles/scheduler/core/tables/log/log-space.js';
 import { recordAt } from '../../../../src/roles/scheduler/salvage/bridges.js';
 import { ShardSalvage } from '../../../../src/roles/scheduler/salvage/shard-salvage.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';

@@ -1,4 +1,4 @@
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import { DispatchSender } from '../../../../src/roles/scheduler/sessions/dispatch-sender.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import t from '../../../support/tap.js';

@@ -1,9 +1,9 @@
 import type { DiskPressure } from '../../../../src/base/disk-pressure.js';
 import { compensationMsMax } from '../../../../src/model/steps.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import type { DispatchEffect } from '../../../../src/roles/scheduler/core/effects.js';
+import type { DispatchEffect } from '../../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import type { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
-import { changesMax } from '../../../../src/roles/scheduler/core/steps/calls.js';
+import { changesMax } from '../../../../src/roles/scheduler/core/tables/relations/calls.js';
 import { CallRelay } from '../../../../src/roles/scheduler/shard/call-relay.js';
 import type { ShardDriver } from '../../../../src/roles/scheduler/shard/shard-driver.js';
 import type { Runtime } from '../../../../src/runtime/runtime.js';
@@ -12,7 +12,7 @@ import type { NewRecord } from '../../../../src/storage/batch/record.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 import t from '../../../support/tap.js';
 import { encode, Outcome, RunState } from '../core/harness.js';
-import { CallingShard } from '../core/steps/calling-shard.js';
+import { CallingShard } from '../core/replay/steps/calling-shard.js';
 import { range } from '../policy-world.js';
 
 /** What the relay uses of a driver. `core` may be a copy that lags behind `source`. */

@@ -1,5 +1,5 @@
 import { ErrorCode, TaskdError } from '../../../../src/base/errors.js';
-import { LogSpace } from '../../../../src/roles/scheduler/core/checkpoints/log-space.js';
+import { LogSpace } from '../../../../src/roles/scheduler/core/tables/log/log-space.js';
 import { RecordReader, requestsMax } from '../../../../src/roles/scheduler/shard/record-reader.js';
 import { BatchClass } from '../../../../src/storage/batch/header.js';
 import type { LogReader, LogSubscription, TaskLog } from '../../../../src/storage/state-machine/task-log.js';

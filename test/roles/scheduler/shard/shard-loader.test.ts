@@ -1,7 +1,7 @@
 import type { ByteQueue } from '../../../../src/base/byte-queue.js';
 import type { Sliced } from '../../../../src/base/sliced.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
-import { packNumbers } from '../../../../src/roles/scheduler/core/checkpoints/packed-numbers.js';
+import { packNumbers } from '../../../../src/roles/scheduler/core/formats/packed-numbers.js';
 import type { ShardCore } from '../../../../src/roles/scheduler/core/shard-core.js';
 import { LoadQueue } from '../../../../src/roles/scheduler/shard/load-queue.js';
 import { loadCheckpoint, readLog } from '../../../../src/roles/scheduler/shard/shard-loader.js';

@@ -5,7 +5,7 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
 import type { TaskdClient } from '../../../../src/client/client.js';
 import { finalStates } from '../../../../src/model/run.js';
-import { absenceMs } from '../../../../src/roles/scheduler/core/tasks/ranks.js';
+import { absenceMs } from '../../../../src/roles/scheduler/core/tables/tasks/ranks.js';
 import type { Clock } from '../../../../src/runtime/clock.js';
 import { ifNotFound } from '../../erasure/reader.js';
 import type { Dice } from '../features.js';

@@ -9,10 +9,10 @@
  */
 import type { NumberList } from '../../../../base/number-list.js';
 import type { Sliced } from '../../../../base/sliced.js';
-import type { FrozenRuns, RunTable } from '../runs/run-table.js';
-import { type CopyRoom, Freeze } from './freeze.js';
-import type { FrozenSection } from './frozen-section.js';
-import type { FrozenContent, Section } from './section.js';
+import { type CopyRoom, Freeze } from '../containers/freeze.js';
+import type { FrozenContent, Section } from '../formats/section.js';
+import type { FrozenSection } from '../tables/runs/frozen-section.js';
+import type { FrozenRuns, RunTable } from '../tables/runs/run-table.js';
 
 /** What is wanted of the state. */
 export interface Reading {

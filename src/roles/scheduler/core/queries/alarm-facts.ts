@@ -1,15 +1,15 @@
 import { workerNameIn } from '../../../../base/worker-name.js';
 import type { Outcomes } from '../../../../model/processor-figures.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ReadyQueue } from '../dispatch/ready-queue.js';
-import { heldBack } from '../dispatch/worker-health.js';
-import { eachDue } from '../holds/holds.js';
-import type { Owner } from '../owner.js';
-import type { RunList } from '../runs/run-list.js';
-import { Flag } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import { isLastRunDead, repeatedFailureOf } from '../derived/repeated-failures.js';
+import { heldBack } from '../owner/avoidance/worker-health.js';
+import { eachDue } from '../owner/holds/holds.js';
+import type { Owner } from '../owner/shared/owner.js';
+import type { ReadyQueue } from '../tables/apps/ready-queue.js';
+import type { RunList } from '../tables/runs/run-list.js';
+import { Flag } from '../tables/runs/run-table.js';
+import type { ShardState } from '../tables/shard-state.js';
 import { hasWorker, isRetried, outcomesOf } from './processor-views.js';
-import { isLastRunDead, repeatedFailureOf } from './repeated-failures.js';
 import { isOrphan } from './schedule-problem.js';
 
 /** A summary of one dead letter or one leased run. */

@@ -2,8 +2,8 @@
  * Finds the ended runs of an app from a position on: see proto/events.proto. Replay counts each app's ended runs, so
  * comparing the runs in memory with this count shows whether any were evicted.
  */
-import type { EndPosition } from '../runs/ended-runs.js';
-import type { Tables } from '../shard-state.js';
+import type { EndPosition } from '../tables/ended/ended-runs.js';
+import type { Tables } from '../tables/shard-state.js';
 
 export interface EventPosition extends EndPosition {
   readonly count: number;

@@ -5,15 +5,15 @@
  */
 
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Budget } from '../budgets/budget.js';
-import type { ReadyQueue } from '../dispatch/ready-queue.js';
-import type { Search, Share } from '../holds/blockers.js';
-import type { Hold } from '../holds/hold.js';
-import { holds, labelledHoldOf } from '../holds/holds.js';
-import { addShares } from '../holds/waiters.js';
-import type { Owner } from '../owner.js';
-import { Place } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import type { Search, Share } from '../owner/holds/blockers.js';
+import type { Hold } from '../owner/holds/hold.js';
+import { holds, labelledHoldOf } from '../owner/holds/holds.js';
+import { addShares } from '../owner/holds/waiters.js';
+import type { Owner } from '../owner/shared/owner.js';
+import type { Budget } from '../tables/apps/budget.js';
+import type { ReadyQueue } from '../tables/apps/ready-queue.js';
+import { Place } from '../tables/runs/run-table.js';
+import type { ShardState } from '../tables/shard-state.js';
 
 /** For one source in one look. A line takes one step, and the search for its blockers `blockerSteps` more. */
 const stepsMax = 20_000;

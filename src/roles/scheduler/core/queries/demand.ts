@@ -1,11 +1,11 @@
 /** An app's *demand* is the number of worker slots that its runs could use now. Autoscalers read it as a metric. */
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Budget, Charge } from '../budgets/budget.js';
-import type { App, ReadyQueue } from '../dispatch/ready-queue.js';
-import type { Owner } from '../owner.js';
-import type { Tally } from '../runs/processor-tallies.js';
-import { Place } from '../runs/run-table.js';
-import type { Tables } from '../shard-state.js';
+import type { Owner } from '../owner/shared/owner.js';
+import type { Budget, Charge } from '../tables/apps/budget.js';
+import type { Tally } from '../tables/apps/processor-tallies.js';
+import type { App, ReadyQueue } from '../tables/apps/ready-queue.js';
+import { Place } from '../tables/runs/run-table.js';
+import type { Tables } from '../tables/shard-state.js';
 
 const { RunState } = taskd;
 /** Under a rate limit, count the runs that may start within this time. A new worker needs about as long to arrive. */

@@ -4,11 +4,11 @@
  */
 import { murmur2 } from '../../../../base/murmur2.js';
 import type { Sliced } from '../../../../base/sliced.js';
-import type { App } from '../dispatch/ready-queue.js';
-import type { Tables } from '../shard-state.js';
+import type { RunError } from '../derived/run-error.js';
+import { errorOffsetOf } from '../derived/run-error.js';
+import type { App } from '../tables/apps/ready-queue.js';
+import type { Tables } from '../tables/shard-state.js';
 import { errorPattern } from './error-pattern.js';
-import type { RunError } from './run-error.js';
-import { errorOffsetOf } from './run-error.js';
 
 /** Limits the groups of waiting runs while they are counted. Errors that have nothing in common make one each. */
 const retryGroupsMax = 10_000;

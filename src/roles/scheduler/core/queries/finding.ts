@@ -1,6 +1,6 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { ProblemBacklog, ProblemKind } from '../../../../model/problem.js';
-import type { RunError } from './run-error.js';
+import type { RunError } from '../derived/run-error.js';
 
 /**
  * Something that is wrong in a shard now. The list of problems shows findings, and an alarm is a finding that has lasted

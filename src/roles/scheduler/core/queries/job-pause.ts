@@ -1,11 +1,11 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { wholeApp } from '../dispatch/pauses.js';
-import { routeOf } from '../dispatch/route.js';
-import { pausedWorkersReason } from '../holds/worker-holds.js';
-import type { Job } from '../jobs/job-table.js';
-import type { Owner } from '../owner.js';
-import type { Tables } from '../shard-state.js';
+import { pausedWorkersReason } from '../owner/holds/worker-holds.js';
+import type { Owner } from '../owner/shared/owner.js';
+import { wholeApp } from '../tables/apps/pauses.js';
+import { routeOf } from '../tables/apps/route.js';
+import type { Job } from '../tables/jobs/job-table.js';
+import type { Tables } from '../tables/shard-state.js';
 
 /** The pause of an app, a processor or workers for which the job's next run would wait. `policy` is that run's. */
 export function jobPause(

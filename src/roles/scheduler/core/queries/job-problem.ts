@@ -1,13 +1,13 @@
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { waitReason } from '../holds/holds.js';
-import { needsOf } from '../holds/worker-holds.js';
-import type { Dependencies } from '../jobs/dependencies.js';
-import type { Job } from '../jobs/job-table.js';
-import { isRevisable, revisedQueue } from '../jobs/revisions.js';
-import type { Owner } from '../owner.js';
-import { Trait } from '../runs/run-table.js';
-import type { ShardState } from '../shard-state.js';
+import { isRevisable, revisedQueue } from '../derived/revisions.js';
+import { waitReason } from '../owner/holds/holds.js';
+import { needsOf } from '../owner/holds/worker-holds.js';
+import type { Dependencies } from '../owner/jobs/dependencies.js';
+import type { Owner } from '../owner/shared/owner.js';
+import type { Job } from '../tables/jobs/job-table.js';
+import { Trait } from '../tables/runs/run-table.js';
+import type { ShardState } from '../tables/shard-state.js';
 
 const { RunState } = taskd;
 

@@ -1,17 +1,17 @@
 import { NumberList } from '../../../../base/number-list.js';
 import { eachOf, type Sliced } from '../../../../base/sliced.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Freeze } from '../checkpoints/freeze.js';
-import { RowSet } from '../runs/columns.js';
-import type { Tables } from '../shard-state.js';
-import { addRecordsOf } from '../steps/packed-journal.js';
+import { RowSet } from '../containers/columns.js';
+import type { Freeze } from '../containers/freeze.js';
+import { addRecordsOf } from '../tables/journals/packed-journal.js';
+import type { Tables } from '../tables/shard-state.js';
 
 const { RunState } = taskd;
 
 /**
  * Finds the records that contain the arguments, steps and results of an app's jobs and runs. It reads the state of one
  * moment, because a record can pass from a job to one of its runs, or from a dead letter to its replay. Its two steps are
- * those of checkpoints/frozen-state.ts.
+ * those of frozen-state.ts.
  */
 export interface PayloadScan {
   readonly offsets: NumberList;

@@ -1,15 +1,15 @@
 /** The figures of processors. Workers poll them, so nothing here visits the runs of a backlog. */
 import { isFailing, type Outcomes, samplesMin } from '../../../../model/processor-figures.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import type { ReadyQueue } from '../dispatch/ready-queue.js';
-import type { Session } from '../dispatch/session.js';
-import type { Owner } from '../owner.js';
-import { Tally } from '../runs/processor-tallies.js';
-import { Flag } from '../runs/run-table.js';
-import type { Tables } from '../shard-state.js';
+import { errorOffsetOf } from '../derived/run-error.js';
+import type { Session } from '../owner/sessions/session.js';
+import type { Owner } from '../owner/shared/owner.js';
+import { Tally } from '../tables/apps/processor-tallies.js';
+import type { ReadyQueue } from '../tables/apps/ready-queue.js';
+import { Flag } from '../tables/runs/run-table.js';
+import type { Tables } from '../tables/shard-state.js';
 import type { Backlogs, Blockage } from './backlogs.js';
 import { processorDemand, unsplitRuns } from './demand.js';
-import { errorOffsetOf } from './run-error.js';
 
 const { RunState } = taskd;
 const noHistograms = { waits: [], durations: [], earlierDurations: [] };

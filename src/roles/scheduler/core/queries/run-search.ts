@@ -2,7 +2,7 @@
  * Finds and counts the runs of a shard that match a `RunFilter` (proto/search.proto). Its text is left to the caller, which
  * reads the log.
  *
- * A search walks the list of the filter's rarest term. Without a term, it walks all runs (see runs/run-order.ts). A
+ * A search walks the list of the filter's rarest term. Without a term, it walks all runs (see run-order.ts). A
  * count visits the rows in slices, and leaves out the runs that the history has.
  */
 
@@ -10,11 +10,11 @@ import type { Sliced } from '../../../../base/sliced.js';
 import { endsInPeriod, labelChoicesOf, selectsByWait } from '../../../../model/run-filter.js';
 import { type Grouping, RunTally, type TalliedGroup } from '../../../../model/run-tally.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
-import { comparePositions, mergedRows, type Position, positionOf } from '../runs/run-order.js';
-import { phaseOf } from '../runs/run-phase.js';
-import type { Tables } from '../shard-state.js';
-import { WantedSignal } from '../steps/wanted-signal.js';
-import { errorOffsetOf } from './run-error.js';
+import { errorOffsetOf } from '../derived/run-error.js';
+import { phaseOf } from '../derived/run-phase.js';
+import { WantedSignal } from '../tables/journals/wanted-signal.js';
+import { comparePositions, mergedRows, type Position, positionOf } from '../tables/runs/run-order.js';
+import type { Tables } from '../tables/shard-state.js';
 import type { RunSnapshot } from './snapshots.js';
 import type { Views } from './views.js';
 

@@ -1,13 +1,13 @@
-/** The problems between a job and the schedule that the task with its name declares. See ../tasks/task-schedules.ts. */
+/** The problems between a job and the schedule that the task with its name declares. See task-schedules.ts. */
 
 import type { OwnReason } from '../../../../base/reason-sentences.js';
 import type { ProblemKind } from '../../../../model/problem.js';
 import { replayRulesDefaults } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import { isSameSchedule, jobPolicyOf } from '../jobs/job-schedule.js';
-import type { Job } from '../jobs/job-table.js';
-import type { Owner } from '../owner.js';
-import type { Tables } from '../shard-state.js';
+import type { Owner } from '../owner/shared/owner.js';
+import { isSameSchedule, jobPolicyOf } from '../tables/jobs/job-schedule.js';
+import type { Job } from '../tables/jobs/job-table.js';
+import type { Tables } from '../tables/shard-state.js';
 
 /** True if the job has runs, and its task had a schedule, but no worker declares the task any more. */
 export function isOrphan({ tasks }: Tables<'tasks'>, { declarations }: Owner, job: Job): boolean {

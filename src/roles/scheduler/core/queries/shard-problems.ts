@@ -1,4 +1,4 @@
-/** The findings about the jobs, calendars, deploys and undos of a shard. See ../../findings/shard-findings.ts. */
+/** The findings about the jobs, calendars, deploys and undos of a shard. See findings/shard-findings.ts. */
 
 import { isoTime } from '../../../../base/reason.js';
 import type { OwnReason } from '../../../../base/reason-sentences.js';
@@ -8,15 +8,15 @@ import { type ProblemKind, problemRunsMax } from '../../../../model/problem.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Calendar } from '../../../../timer/calendar.js';
 import { daysFromCivil } from '../../../../timer/civil-date.js';
-import { mismatchReason } from '../holds/own-waits.js';
-import type { Dependencies } from '../jobs/dependencies.js';
-import type { Job } from '../jobs/job-table.js';
-import type { Owner } from '../owner.js';
-import type { ShardState } from '../shard-state.js';
+import { isLastRunDead, repeatedFailureOf, undoFailureOf } from '../derived/repeated-failures.js';
+import type { RunError } from '../derived/run-error.js';
+import { mismatchReason } from '../owner/holds/own-waits.js';
+import type { Dependencies } from '../owner/jobs/dependencies.js';
+import type { Owner } from '../owner/shared/owner.js';
+import type { Job } from '../tables/jobs/job-table.js';
+import type { ShardState } from '../tables/shard-state.js';
 import type { Finding } from './finding.js';
 import { jobProblem } from './job-problem.js';
-import type { RunError } from './run-error.js';
-import { isLastRunDead, repeatedFailureOf, undoFailureOf } from './repeated-failures.js';
 import { scheduleProblem } from './schedule-problem.js';
 
 /** A date is over in all zones this long after its midnight in UTC. */

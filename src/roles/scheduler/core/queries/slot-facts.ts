@@ -1,12 +1,12 @@
-import type { Charge } from '../budgets/budget.js';
-import type { ReadyQueue } from '../dispatch/ready-queue.js';
-import { offers, type Session, type SessionInfo } from '../dispatch/session.js';
-import { type Blockers, type Search, type ToldWait } from '../holds/blockers.js';
-import { blockersOf } from '../holds/holds.js';
-import type { Waiters } from '../holds/waiters.js';
-import type { Owner } from '../owner.js';
-import type { ShardState } from '../shard-state.js';
-import { childOf, type RunAddress } from '../steps/run-address.js';
+import { childOf, type RunAddress } from '../derived/run-address.js';
+import { type Blockers, type Search, type ToldWait } from '../owner/holds/blockers.js';
+import { blockersOf } from '../owner/holds/holds.js';
+import type { Waiters } from '../owner/holds/waiters.js';
+import { offers, type Session, type SessionInfo } from '../owner/sessions/session.js';
+import type { Owner } from '../owner/shared/owner.js';
+import type { Charge } from '../tables/apps/budget.js';
+import type { ReadyQueue } from '../tables/apps/ready-queue.js';
+import type { ShardState } from '../tables/shard-state.js';
 
 /** What a live run needs in order to end. */
 export interface Needs {

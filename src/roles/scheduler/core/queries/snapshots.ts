@@ -94,7 +94,7 @@ interface JobFacts {
   /** Why this process can't fire the job, or why the job makes no progress. */
   readonly problemReason: OwnReason | undefined;
   readonly pauseReason: OwnReason | undefined;
-  /** See jobs/mixed-fires.ts. */
+  /** See mixed-fires.ts. */
   readonly mixedFires: OwnReason | undefined;
   /** For a job that runs after other jobs (`after`): what its next fire waits for. */
   readonly waitReason: OwnReason | undefined;
@@ -112,7 +112,6 @@ interface JobFacts {
   readonly skips: readonly taskd.Skip.$Properties[];
   readonly skippedByReason: readonly number[];
 }
-
 
 export interface RunFilter {
   readonly appId: number;

@@ -1,8 +1,8 @@
 /** The current declarations of an app, and the workers that have them. */
 import type { Sliced } from '../../../../base/sliced.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
-import type { Session } from '../dispatch/session.js';
-import type { TaskTable } from '../tasks/task-table.js';
+import type { Session } from '../owner/sessions/session.js';
+import type { TaskTable } from '../tables/tasks/task-table.js';
 
 export interface TaskSnapshot {
   readonly declaration: taskd.TaskDeclaration;

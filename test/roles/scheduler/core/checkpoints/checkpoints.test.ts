@@ -4,9 +4,9 @@ import {
   replayRulesPolicies,
 } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
-import { carryOf } from '../../../../../src/roles/scheduler/core/checkpoints/log-space.js';
-import { packNumbers, unpackNumbers } from '../../../../../src/roles/scheduler/core/checkpoints/packed-numbers.js';
+import { packNumbers, unpackNumbers } from '../../../../../src/roles/scheduler/core/formats/packed-numbers.js';
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
+import { carryOf } from '../../../../../src/roles/scheduler/core/tables/log/log-space.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import type { NewRecord } from '../../../../../src/storage/batch/record.js';
 import fc from '../../../../support/seeded-check.js';

@@ -3,15 +3,15 @@ import { NumberList } from '../../../../../src/base/number-list.js';
 import { atOnce, type Sliced } from '../../../../../src/base/sliced.js';
 import { replayRulesNewest } from '../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
+import { chunkRows } from '../../../../../src/roles/scheduler/core/containers/chunk-list.js';
+import { DoubleColumn } from '../../../../../src/roles/scheduler/core/containers/columns.js';
 import {
   type CopyRoom,
   copyRoomOf,
   Freeze,
   thawed,
-} from '../../../../../src/roles/scheduler/core/checkpoints/freeze.js';
-import { chunkRows } from '../../../../../src/roles/scheduler/core/runs/chunk-list.js';
-import { DoubleColumn } from '../../../../../src/roles/scheduler/core/runs/columns.js';
-import { RowBytes } from '../../../../../src/roles/scheduler/core/runs/row-bytes.js';
+} from '../../../../../src/roles/scheduler/core/containers/freeze.js';
+import { RowBytes } from '../../../../../src/roles/scheduler/core/containers/row-bytes.js';
 import { SeededRandom } from '../../../../../src/runtime/seeded-random.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';

@@ -1,8 +1,8 @@
 import { taskd } from '../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../src/storage/batch/header.js';
 import t from '../../../../support/tap.js';
-import { type Costs, Shard } from '../budgets/budget-shard.js';
 import { appId, encode } from '../harness.js';
+import { type Costs, Shard } from '../owner/budgets/budget-shard.js';
 
 const hourly = { rate: { count: 1, perMs: 3_600_000 } };
 const budgets = {

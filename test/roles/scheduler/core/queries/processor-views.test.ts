@@ -7,7 +7,7 @@ import type {
 import { ShardCore } from '../../../../../src/roles/scheduler/core/shard-core.js';
 import t from '../../../../support/tap.js';
 import { appId, encode, everyPlanner, type Harness, Outcome } from '../harness.js';
-import { result, StepShard } from '../steps/step-shard.js';
+import { result, StepShard } from '../replay/steps/step-shard.js';
 
 const minuteMs = 60_000;
 const failed = { outcome: Outcome.OUTCOME_FAILED };

@@ -1,0 +1,83 @@
+/**
+ * A *record row* says all that the scheduler needs to know about one type of record. The other files of this folder export the
+ * rows of one feature each, under the names that proto/scheduler-records.proto gives the types.
+ */
+import type { Verb } from '../../../../../base/rights.js';
+import type { Sliced } from '../../../../../base/sliced.js';
+import type { Growth } from '../../../../../model/state-growth.js';
+import type { StoredRecord } from '../../../../../storage/batch/record.js';
+import type { ShardState } from '../../tables/shard-state.js';
+import type { Change, Changes } from '../audit/changes.js';
+import type { Machines } from './machines.js';
+import type { Settles } from './settling.js';
+
+export type RecordRow<Message> = Basics<Message> & Writing<Message> & Growing<Message> & Applying<Message>;
+
+export interface Basics<Message> {
+  readonly codec: { decode(value: Uint8Array): Message };
+  /** The replay rules from which on the type counts. An earlier record is void. */
+  readonly rules: number;
+  /** Is called before the effect, and what it returns after it. The audit trail gets the changes that this finds. */
+  readonly audit: 'none' | ((state: ShardState, message: Message, record: StoredRecord) => Changes | undefined);
+}
+
+/** A token needs the row's `right` in this app, or in the app of this run. */
+type Subject = { readonly appId: number | null } | { readonly run: number };
+
+/** Who writes the record. In a batch of another class, it is void. */
+type Writing<Message> =
+  | {
+      readonly writer: Message extends Subject ? 'client' : never;
+      readonly right: Verb;
+      /** By default, a record that can't be decoded is refused as MALFORMED, because its client may wait for a verdict. */
+      readonly ifMalformed?: (state: ShardState, offset: number) => void;
+    }
+  | { readonly writer: 'worker' | 'worker or owner'; readonly right: Verb }
+  | {
+      /** A decision. It is void unless its `epoch` is the one in force. */
+      readonly writer: Message extends { readonly epoch: number } ? 'owner' : never;
+      readonly settles: Settles<Message>;
+    }
+  /** Replay checks no epoch, so a past owner's record counts too. The effect checks what it must, such as a lease. */
+  | { readonly writer: 'any owner' };
+
+export type Writer = Writing<{ epoch: number; run: number }>['writer'];
+
+/** The library and the broker get `growth` through model/state-growth.ts. */
+type Growing<Message> = (
+  | { readonly growth: Exclude<Growth, 'addition'> }
+  | {
+      readonly growth: 'addition';
+      /** True if the record removes something, or takes the place of something as large. Low memory admits it then. */
+      readonly hasPlace: (state: ShardState, message: Message) => boolean;
+    }
+) & {
+  /** The most memory that a byte of the record takes once it is replayed; default 2. */
+  readonly expansion?: number;
+  /** One record can free much memory, although the number of runs hardly changes. */
+  readonly mayFreeMuch?: true;
+};
+
+/** Changes the state. Returns false if the record is void. */
+export type Effect<Message, Result = boolean> = (
+  machines: Machines,
+  message: Message,
+  record: StoredRecord,
+  appendMs: number,
+) => Result;
+
+export type RawEffect = (machines: Machines, record: StoredRecord, appendMs: number) => boolean;
+
+type Applying<Message> =
+  | { readonly effect: Effect<Message> }
+  | {
+      /** For a record that can concern all runs of a shard. */
+      readonly slicedEffect: Effect<Message, Sliced<boolean>>;
+      /** Changes that are too many to list at once. They precede those of `audit`. */
+      readonly slicedAudit?: (state: ShardState, message: Message) => Sliced<Change[]>;
+    }
+  /** Gets the record undecoded: hot-records.ts reads it faster than `codec` would, or nothing reads it. */
+  | { readonly rawEffect: RawEffect };
+
+/** An `ifMalformed` for the types whose malformed records have always been void without a verdict. */
+export function noVerdict(): void {}

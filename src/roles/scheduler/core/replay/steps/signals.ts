@@ -1,0 +1,290 @@
+/**
+ * Applies RunSignal: finds or creates the run, and gives it the signal. `StepMachine.deliver` then closes a wait with it, or
+ * leaves it in the inbox. So an inbox never has a signal for which a wait is open, unless its run compensates.
+ */
+
+import { sameBytes } from '../../../../../base/bytes.js';
+import { digestTextLength } from '../../../../../base/digest.js';
+import { ErrorCode } from '../../../../../base/errors.js';
+import { runArgumentsBytesMax } from '../../../../../base/limits.js';
+import { takesSignal } from '../../../../../model/event-order.js';
+import { runKeyBytesMax, signalAboutProblem } from '../../../../../model/policy-rules.js';
+import {
+  replayRulesConversations,
+  replayRulesDefaults,
+  replayRulesLibraries,
+  replayRulesMailbox,
+} from '../../../../../model/replay-rules.js';
+import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../../model/steps.js';
+import { lacksBody } from '../../../../../model/values/detached.js';
+import { taskd } from '../../../../../net/wire/generated/messages.js';
+import { unknownSignalRefusal } from '../../derived/signal-names.js';
+import { keyHash } from '../../formats/key-hash.js';
+import type { ReadonlyJournal, Signal } from '../../tables/journals/journal.js';
+import type { Receipt } from '../../tables/journals/receipts.js';
+import type { Refusal } from '../../tables/journals/step-rules.js';
+import { WantedSignal } from '../../tables/journals/wanted-signal.js';
+import { deadConversationRefusal, type SignalRefusal } from '../../tables/relations/dead-conversations.js';
+import type { Tables } from '../../tables/shard-state.js';
+import { keyConflict } from '../../tables/submissions/key-conflict.js';
+import type { StepMachine } from './step-machine.js';
+
+const { RunState } = taskd;
+
+/** The settings of a start stay in memory with their signal. Valid ones are far smaller. */
+const startBytesMax = 16 * 1024;
+
+/** Applies an encoded RunSubmit that is part of the record at `offset`. */
+export type Submit = (offset: number, value: Uint8Array, appendMs: number) => void;
+
+/** Returns why no run can take this signal, or undefined. */
+export function signalRefusal(
+  { name, about, value, valueArtifact, idempotencyKey }: taskd.RunSignal,
+  rules: number,
+): Refusal | undefined {
+  const invalid = (message: string): Refusal => ({ code: ErrorCode.INVALID, message });
+  if (name === '' || name.length > stepNameLengthMax) {
+    return invalid(`a signal's name must have 1 to ${stepNameLengthMax} characters, not ${name.length}`);
+  }
+  if (about && rules >= replayRulesConversations && signalAboutProblem(about))
+    return invalid(signalAboutProblem(about));
+  if (Buffer.byteLength(idempotencyKey) > runKeyBytesMax) {
+    return invalid(
+      `the signal's idempotency key has more than ${runKeyBytesMax} bytes: use a shorter one, or its hash`,
+    );
+  }
+  const hasBody = (): boolean => (rules < replayRulesLibraries ? value.length > 0 : !lacksBody(value));
+  if (valueArtifact !== '' && (valueArtifact.length !== digestTextLength || hasBody())) {
+    return invalid('value_artifact must be the digest of an artifact, and replaces value: set one of them');
+  }
+  if (value.length <= runArgumentsBytesMax) return undefined;
+  const message = `the signal's value has ${value.length} bytes, and at most ${runArgumentsBytesMax} are allowed: store it as an artifact, and set value_artifact`;
+  return { code: ErrorCode.TOO_LARGE, message };
+}
+
+/** The same for the fields that name a run by its key. */
+export function keyRefusal({ runKey, start }: Pick<taskd.RunSignal, 'runKey' | 'start'>): Refusal | undefined {
+  const invalid = (message: string): Refusal => ({ code: ErrorCode.INVALID, message });
+  if (runKey === '' || Buffer.byteLength(runKey) > runKeyBytesMax)
+    return invalid(`the run's idempotency key must have 1 to ${runKeyBytesMax} bytes`);
+  if (start == null) return undefined;
+  if (start.debounce != null)
+    return invalid("a run that a signal starts can't be debounced: the key already names one run");
+  if (start.parent != null || start.policy?.map) return invalid("a signal can't start a map or one of its items");
+  return undefined;
+}
+
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'journals'
+  | 'relations'
+  | 'receipts'
+  | 'duplicates'
+  | 'signalledRuns'
+  | 'repeatedSignals'
+  | 'bad'
+  | 'rules'
+  | 'tasks'
+>;
+
+export class SignalMachine {
+  readonly #state: State;
+  readonly #steps: StepMachine;
+  readonly #submit: Submit;
+
+  constructor(state: State, steps: StepMachine, submit: Submit) {
+    this.#state = state;
+    this.#steps = steps;
+    this.#submit = submit;
+  }
+
+  /** Returns why the signal is refused. Otherwise returns true if it took effect, and false if it is a repetition. */
+  apply(signal: taskd.RunSignal, offset: number, appendMs: number): SignalRefusal | boolean {
+    const { runs, journals, rules } = this.#state;
+    const isByKey = signal.appId != null && rules >= replayRulesMailbox;
+    const refusal = signalRefusal(signal, rules) ?? (isByKey ? keyRefusal(signal) : undefined);
+    if (refusal !== undefined) return refusal;
+    const start = isByKey && signal.start != null ? settingsOf(signal) : undefined;
+    if (start !== undefined && start.length > startBytesMax) {
+      const message = `the settings of the signal's run have more than ${startBytesMax} bytes: give fewer or shorter labels`;
+      return { code: ErrorCode.TOO_LARGE, message };
+    }
+    const holder = isByKey ? keyHolder(this.#state, signal, appendMs) : signal.run;
+    if (start !== undefined && holder !== undefined && rules >= replayRulesDefaults) {
+      const keys = this.#state.queues.app(signal.appId!).idempotencyKeys!;
+      const conflict = keyConflict(keys, signal.runKey, signal.start!.processor ?? '');
+      if (conflict !== undefined) return { ...conflict, hint: 'otherTask' };
+    }
+    let row = holder === undefined ? 0 : journals.rowFor(holder);
+    const hash = this.#hashOf(signal, isByKey, row);
+    const first = hash === '' ? undefined : this.#state.receipts.withHash(hash, appendMs);
+    if (first !== undefined && (start !== undefined || this.#reaches(first, row))) {
+      first.isAsked ||= signal.wantsReply;
+      return this.#repeated(offset, first.run, first.at);
+    }
+    if (holder === undefined && start !== undefined) {
+      const started = this.#start(signal, offset, appendMs);
+      if (typeof started !== 'number') return started;
+      row = started;
+    }
+    if (row === 0) return isByKey ? noHolder(this.#state, signal, holder) : noRun;
+    if (runs.isErased(row)) return { code: ErrorCode.CONFLICT, message: 'the run was erased, and takes no signals' };
+    if (journals.edit(row)?.signalKeys?.has(signal.idempotencyKey))
+      return this.#repeated(offset, runs.id.get(row), offset);
+    if (!runs.isLive(row) && !runs.isDeadLetter(row) && !journals.awaitsReplay(row)) {
+      const state = RunState[runs.state.get(row)];
+      const message =
+        start === undefined
+          ? `the run is already ${state}: only unfinished runs and dead letters take signals`
+          : `the run has ended as ${state}, and still has the idempotency key: use another key to start a new run`;
+      return { code: ErrorCode.CONFLICT, message };
+    }
+    if (signal.wantsReply && rules >= replayRulesMailbox && !runs.isLive(row)) return deadLetterAsked;
+    const unknown = holder === undefined ? undefined : this.#unknownTo(row, signal.name);
+    if (unknown !== undefined) return unknown;
+    const about = (rules >= replayRulesConversations && signal.about) || undefined;
+    return this.#accept(row, signal, { at: offset, name: signal.name, about, appendMs, start }, hash);
+  }
+
+  #accept(row: number, signal: taskd.RunSignal, received: Signal, hash: string): Refusal | true {
+    const { runs, queues, journals, receipts, rules } = this.#state;
+    const { name, value, idempotencyKey, wantsReply: isAsked } = signal;
+    const { at, about, appendMs, start } = received;
+    const isAwaited = !this.#steps.waitsGetCancel(row) && awaitsSignal(journals.of(row), received);
+    if (!isAwaited && rules >= replayRulesConversations) this.#dropLateAnswer(row);
+    const before = journals.of(row);
+    const problem = before === undefined ? '' : limitProblem(before, value.length, !isAwaited);
+    if (problem !== '') return { code: ErrorCode.QUOTA, message: problem };
+    const journal = journals.ensure(row);
+    journal.bytes += value.length;
+    if (idempotencyKey !== '') (journal.signalKeys ??= new Set()).add(idempotencyKey);
+    if (rules < replayRulesMailbox) {
+      this.#steps.signalled(row, { at, name, appendMs });
+      return true;
+    }
+    this.#state.signalledRuns.add(at, runs.id.get(row));
+    const appId = queues.of(row).app.id;
+    if (hash !== '' || isAsked) receipts.add({ at, appId, run: journals.firstId(row), hash, isAsked }, appendMs);
+    if (!runs.isLive(row)) journals.facts.countUnread(row, 1);
+    const known = (journal.inbox ?? journal.taken)?.at(-1)?.start;
+    const isSame = start !== undefined && known !== undefined && sameBytes(start, known);
+    this.#steps.signalled(row, { at, name, about, appendMs, bytes: value.length, start: isSame ? known : start });
+    return true;
+  }
+
+  /** An open wait has its name from code that may be older than all declarations. */
+  #unknownTo(row: number, name: string): Refusal | undefined {
+    const { runs, queues, journals } = this.#state;
+    const { app, processor } = queues.of(row);
+    const refusal = unknownSignalRefusal(this.#state, { appId: app.id, processor, policy: runs.policyOf(row) }, name);
+    return refusal && !journals.awaits(row, new WantedSignal(name, '')) ? refusal : undefined;
+  }
+
+  /** Answers that came too late for their waits would fill the inbox of a long flow. So the oldest from before its restart makes room. */
+  #dropLateAnswer(row: number): void {
+    const { journals, receipts } = this.#state;
+    const { inbox, originRun } = journals.of(row) ?? {};
+    if (inbox === undefined || inbox.length < inboxSignalsMax) return;
+    const late = inbox.find(({ about, at }) => about !== undefined && at < originRun!);
+    if (late === undefined || journals.facts.restarts(row) === 0) return;
+    const journal = journals.ensure(row);
+    journal.filterInbox((each) => each.at !== late.at);
+    journal.bytes -= late.bytes ?? 0;
+    journals.facts.countUnread(row, 1);
+    receipts.update(late.at, { isClosed: true });
+  }
+
+  /** Returns the row of the run that takes the signal. A submission with the overlap 'skip' leads to its rival. */
+  #start(signal: taskd.RunSignal, offset: number, appendMs: number): number | SignalRefusal {
+    const { runs, journals, duplicates, bad } = this.#state;
+    const { processor, policy } = signal.start as taskd.RunSubmit;
+    const refusal =
+      unknownSignalRefusal(this.#state, { appId: signal.appId!, processor, policy }, signal.name) ??
+      deadConversationRefusal(this.#state, signal.appId!, signal.runKey);
+    if (refusal !== undefined) return refusal;
+    this.#submit(offset, taskd.RunSubmit.encode(submissionOf(signal)).finish(), appendMs);
+    const row = runs.find(duplicates.find(offset) ?? offset);
+    if (runs.id.get(row) === offset && !bad.has(offset)) journals.ensure(row).beganWithSignal = true;
+    const problem = bad.get(offset);
+    return problem === undefined ? row : { code: problem.code as ErrorCode, message: problem.message };
+  }
+
+  /** A signal's key counts for all runs with the same idempotency key. For a run without one, it counts for that run. */
+  #hashOf({ idempotencyKey, appId, runKey }: taskd.RunSignal, isByKey: boolean, row: number): string {
+    const { queues, relations, journals, rules } = this.#state;
+    if (idempotencyKey === '' || rules < replayRulesMailbox || (!isByKey && row === 0)) return '';
+    const scope = isByKey ? [appId, runKey] : [queues.of(row).app.id, relations.keys.get(row) ?? journals.firstId(row)];
+    return keyHash(JSON.stringify([...scope, idempotencyKey]));
+  }
+
+  /** False for an unfinished run that was submitted anew with the same key. It must get its own signals. */
+  #reaches({ run }: Receipt, row: number): boolean {
+    const { runs, journals } = this.#state;
+    if (row === 0 || !(runs.isLive(row) || runs.isDeadLetter(row))) return true;
+    return journals.rowFor(run) === row || journals.of(row)?.beganWithSignal === true;
+  }
+
+  #repeated(offset: number, run: number, firstAt: number): false {
+    if (this.#state.rules < replayRulesMailbox) return false;
+    this.#state.signalledRuns.add(offset, run);
+    this.#state.repeatedSignals.add(offset, firstAt);
+    return false;
+  }
+}
+
+/** The id of the run that holds the key which a signal names. */
+export function keyHolder(
+  { queues }: Tables<'queues'>,
+  { appId, runKey }: taskd.RunSignal,
+  atMs: number,
+): number | undefined {
+  return queues.apps.get(appId!)?.idempotencyKeys?.find(runKey, atMs);
+}
+
+export function awaitsSignal(journal: ReadonlyJournal | undefined, signal: Pick<Signal, 'name' | 'about'>): boolean {
+  for (const wait of journal?.waits?.values() ?? []) if (takesSignal(wait, signal)) return true;
+  return false;
+}
+
+function submissionOf({ start, appId, runKey }: taskd.RunSignal): taskd.RunSubmit.$Properties {
+  return { ...start, appId: appId!, idempotencyKey: runKey, outboxRow: null };
+}
+
+/** See `Signal.start`. The copy doesn't keep the encoder's buffer in memory. */
+function settingsOf(signal: taskd.RunSignal): Uint8Array {
+  return new Uint8Array(
+    taskd.RunSubmit.encode({ ...submissionOf(signal), arguments: null, traceparent: null }).finish(),
+  );
+}
+
+const noRun: Refusal = { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
+
+/** The sender would be told that no reply comes, but the replay would act on the signal. */
+const deadLetterAsked: Refusal = {
+  code: ErrorCode.CONFLICT,
+  message:
+    "the run is a dead letter, and can't reply: replay it and ask again, or send a signal, which its replay gets",
+};
+
+/** `holder` is a run that the shard has forgotten. */
+function noHolder({ queues }: State, { appId, runKey }: taskd.RunSignal, holder: number | undefined): Refusal {
+  if (holder !== undefined) {
+    const state = queues.apps.get(appId!)!.idempotencyKeys!.finalState(runKey);
+    const how = state === 0 ? '' : ` as ${RunState[state]}`;
+    const message = `the run has ended${how}, and still has the idempotency key: use another key to start a new run`;
+    return { code: ErrorCode.CONFLICT, message };
+  }
+  const message = `no run of the app has the idempotency key ${JSON.stringify(runKey)}: check the key, or submit the run first`;
+  return { code: ErrorCode.NOT_FOUND, message };
+}
+
+function limitProblem({ inbox, bytes }: ReadonlyJournal, valueBytes: number, needsInbox: boolean): string {
+  if (needsInbox && (inbox?.length ?? 0) >= inboxSignalsMax) {
+    return `the run's inbox has ${inboxSignalsMax} signals that no wait has taken, which is the limit: check the signal's name, or send it again when the run has taken some`;
+  }
+  if (valueBytes > 0 && bytes + valueBytes > stepBytesMax) {
+    return `the values of the run's steps and signals would have more than ${stepBytesMax} bytes: send a smaller value`;
+  }
+  return '';
+}
