@@ -21,13 +21,24 @@ const refusal = (error) =>
   isTaskdError(error) && /as external|with Node\.js/.test(error.message) ? 'refused' : String(error);
 
 export async function main() {
-  const seen = {};
+  // If the program hangs, its output shows how far it has come.
+  const note = (all, name, value) => {
+    process.stderr.write(`saw ${name}\n`);
+    return Reflect.set(all, name, value);
+  };
+  const seen = new Proxy({}, { set: note });
   const client = new TaskdClient({ servers });
   const submit = async (processor, args) =>
     (await client.runs.submit(app, { processor, arguments: args, retry: { attemptsMax: 1 } })).id;
   const outcome = async (id) => {
     const run = await client.runs.result(await id);
     return run.state === 'SUCCEEDED' ? run.value : `${run.state} ${run.error ?? ''}`.trim();
+  };
+
+  /** A run can end before its processor gives the signal, for example if its lease is lost on a busy machine. */
+  const during = async (id, { sent }) => {
+    const ended = await Promise.race([sent, outcome(id)]);
+    if (ended !== undefined) throw new Error(`the run ${id} has ended too early: ${ended}`);
   };
 
   let charges = 0;
@@ -84,12 +95,12 @@ export async function main() {
     for await (const { text } of client.runs.logs(id, { follow: true })) seen[name].push(text);
   }
   const cancelled = await submit('cancelled');
-  await inStep.sent;
+  await during(cancelled, inStep);
   await client.runs.cancel(cancelled);
   seen.cancel = (await client.runs.result(cancelled)).state;
   seen.block = await outcome(submit('block'));
   const last = await submit('last');
-  await begun.sent;
+  await during(last, begun);
   const drained = worker.drain();
   draining.send();
   await drained;

@@ -35,7 +35,7 @@ async function installed(tool: keyof typeof packages): Promise<string> {
 }
 
 /** Install scripts don't run, so the program is still in the package for this platform. */
-async function nativeProgram(tool: 'bun' | 'deno'): Promise<string> {
+export async function nativeProgram(tool: 'bun' | 'deno'): Promise<string> {
   const scope = join(await installed(tool), tool === 'bun' ? '@oven' : '@deno');
   return join(scope, readdirSync(scope).sort()[0]!, tool === 'bun' ? 'bin/bun' : 'deno');
 }

@@ -4,9 +4,12 @@ import { nameSettingsAsOptions } from '../../base/setting-names.js';
 import type { FromThread, ThreadSettings, ToThread } from '../../embedded/thread-messages.js';
 
 nameSettingsAsOptions();
-const { ThreadServer } = await import('./thread-server.js');
 
 const port = parentPort!;
 const send = (message: FromThread): void => port.postMessage(message);
-const server = new ThreadServer(workerData as ThreadSettings, send, () => process.exit());
-port.on('message', (message: ToThread) => server.received(message));
+const loaded = import('./thread-server.js').then(
+  ({ ThreadServer }) => new ThreadServer(workerData as ThreadSettings, send, () => process.exit()),
+);
+// Deno loses a message that arrives before its listener, so the listener must not wait for the code.
+port.on('message', (message: ToThread) => void loaded.then((server) => server.received(message)));
+await loaded;
