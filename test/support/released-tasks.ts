@@ -4,6 +4,7 @@
  * released-tasks.long.test.ts checks them.
  */
 import type { WorkerOptions } from '../../src/worker/worker.js';
+import { poll } from './poll.js';
 import type { Servers } from './released-folders.js';
 
 /** Both apps have the same runs. The first one's are in a checkpoint, the second one's in the log after it. */
@@ -69,15 +70,22 @@ type HttpExecution = (
 
 /** Logs in as an HTTP worker, executes one run, and logs out. */
 export async function executeOverHttp(
-  { admin }: Servers,
+  { admin }: Pick<Servers, 'admin'>,
   app: string,
   processor: string,
   execute: HttpExecution,
 ): Promise<void> {
   const ask = async (method: string, path: string, body?: object) => {
     const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-    const answer = await fetch(new URL(`/api/v1${path}`, admin), { method, ...content });
-    const text = await answer.text();
+    let answer!: Response;
+    let text = '';
+    // A 503 says to try again, for example while a shard changes its owner.
+    const late = AbortSignal.timeout(120_000);
+    await poll(async () => {
+      answer = await fetch(new URL(`/api/v1${path}`, admin), { method, ...content });
+      text = await answer.text();
+      return answer.status !== 503 || late.aborted;
+    }, 200);
     if (!answer.ok) throw new Error(`${method} ${path} got ${answer.status}: ${text}`);
     return text && JSON.parse(text);
   };
