@@ -13,6 +13,7 @@ import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { type Run, TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
+import { type HostedCluster, hostCluster } from '../support/hosted-cluster.js';
 import { unpackFolder } from '../support/packed-folder.js';
 import {
   apps,
@@ -21,7 +22,6 @@ import {
   type clusters,
   releasesFolder,
   releasesSince,
-  type Servers,
   type StartWorker,
   startServers,
   times,
@@ -82,11 +82,26 @@ async function waitsEnd(t: Test, client: TaskdClient, servers: string, app: stri
   }
 }
 
+/** Returns copies of a cluster's folders. They are removed after the teardowns that the test adds later. */
+function unpacked(t: Test, prefix: string, size: number): string[] {
+  const temporary = mkdtempSync(join(tmpdir(), 'taskd-released-'));
+  t.teardown(() => rmSync(temporary, { recursive: true, force: true }));
+  const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
+  for (const [i, folder] of folders.entries()) unpackFolder(`${prefix}-${i + 1}.bin`, folder);
+  return folders;
+}
+
+function clientOf(t: Test, servers: string): TaskdClient {
+  const client = new TaskdClient({ servers, logger: silentLogger });
+  t.teardown(() => client.close());
+  return client;
+}
+
 /** Shorter than the limit of a test file, so that a failure can say what the run waits for. */
 const endMsMax = 300_000;
 
 export interface Reopened {
-  readonly servers: Servers;
+  readonly servers: HostedCluster;
   readonly client: TaskdClient;
   /** `name` is the run's idempotency key. */
   idOf(app: string, name: string): Promise<string>;
@@ -95,27 +110,20 @@ export interface Reopened {
   readonly startWorker: StartWorker;
 }
 
-/** Starts servers on a copy of the folders, with their clocks at `nowMs`. They stop with the test. */
+/** Starts servers in this process on a copy of the folders, with their clocks at `nowMs`. They stop with the test. */
 export async function reopen(t: Test, prefix: string, size: number, nowMs: number): Promise<Reopened> {
-  const temporary = mkdtempSync(join(tmpdir(), 'taskd-released-'));
-  const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
-  for (const [i, folder] of folders.entries()) unpackFolder(`${prefix}-${i + 1}.bin`, folder);
-  const servers = await startServers(root, folders, nowMs);
+  const servers = await hostCluster(t, unpacked(t, prefix, size), nowMs);
   const common = { servers: servers.addresses, logger: silentLogger };
   const client = new TaskdClient(common);
   const workers: Worker[] = [];
-  t.teardown(async () => {
-    await Promise.all([client.close(), ...workers.map((worker) => worker.stop())]);
-    await servers.stop('SIGKILL');
-    rmSync(temporary, { recursive: true, force: true });
-  });
+  t.teardown(() => Promise.all([client.close(), ...workers.map((worker) => worker.stop())]));
   const { runs } = client;
   const idOf = async (app: string, name: string): Promise<string> => (await runs.withKey(app, name))!.id;
   const endOf = async (app: string, name: string): Promise<unknown> => {
     const id = await idOf(app, name);
     const { state, value } = await runs.result(id, endMsMax).catch(async (cause: unknown) => {
       const { state, waitsFor } = await runs.get(id);
-      const logs = servers.programs.flatMap(({ lastLines }) => lastLines.slice(-10));
+      const logs = servers.log.slice(-30);
       throw new Error([`no result of "${name}", which is ${state}: ${waitsFor}`, ...logs].join('\n'), { cause });
     });
     return value ?? state;
@@ -135,21 +143,11 @@ export async function checkReleases({ name, size }: (typeof clusters)[number]): 
     await t.test(`the folders of ${release}: ${name}`, async (t) => {
       const golden = join(releasesFolder, release, name);
       const answers = JSON.parse(readFileSync(`${golden}.json`, 'utf8'));
-      const temporary = mkdtempSync(join(tmpdir(), 'taskd-released-'));
-      const folders = Array.from({ length: size }, (_, i) => join(temporary, String(i + 1)));
-      for (const [i, folder] of folders.entries()) unpackFolder(`${golden}-${i + 1}.bin`, folder);
-
-      let servers!: Servers;
-      let client!: TaskdClient;
-      const start = async (nowMs: number): Promise<void> => {
-        servers = await startServers(root, folders, nowMs);
-        client = new TaskdClient({ servers: servers.addresses, logger: silentLogger });
-      };
-      const stop = async (): Promise<void> => {
-        await client?.close();
-        await servers?.stop('SIGKILL');
-      };
-      t.teardown(() => stop().then(() => rmSync(temporary, { recursive: true, force: true })));
+      const folders = unpacked(t, golden, size);
+      // These servers are killed, so they need processes.
+      const servers = await startServers(root, folders, times.reopenedMs);
+      t.teardown(() => servers.stop('SIGKILL'));
+      const client = clientOf(t, servers.addresses);
       const compareStored = async (when: string): Promise<void> => {
         const stored = await askStored(client);
         for (const [subject, answer] of Object.entries(answers.stored)) {
@@ -160,7 +158,6 @@ export async function checkReleases({ name, size }: (typeof clusters)[number]): 
         t.equal(charted, answers.stored['history of bulk'].runs, `${when}: the chart`);
       };
 
-      await start(times.reopenedMs);
       t.strictSame(await askLeased(client), answers.leased, 'the runs that were executing');
       await compareStored('after the start');
       if (size > 1) {
@@ -188,15 +185,17 @@ export async function checkReleases({ name, size }: (typeof clusters)[number]): 
         await groupReads(t, client, app, ['unread', ...last, 'new']);
       }
 
-      await stop();
-      await start(times.laterMs);
+      await client.close();
+      await servers.stop('SIGKILL');
+      const { addresses } = await hostCluster(t, folders, times.laterMs);
+      const later = clientOf(t, addresses);
       for (const app of apps) {
-        await executes(t, servers.addresses, app, ['scheduled', 'cron', 'interval']);
-        t.equal((await client.jobs.get(app, 'holiday')).fires, 0, `${app}: no fire on a holiday`);
-        await groupReads(t, client, app, ['delayed']);
+        await executes(t, addresses, app, ['scheduled', 'cron', 'interval']);
+        t.equal((await later.jobs.get(app, 'holiday')).fires, 0, `${app}: no fire on a holiday`);
+        await groupReads(t, later, app, ['delayed']);
       }
       for (const app of waitingApps) {
-        if (app in answers.stored) await waitsEnd(t, client, servers.addresses, app, answers.stored[app].runs);
+        if (app in answers.stored) await waitsEnd(t, later, addresses, app, answers.stored[app].runs);
       }
     });
   }
