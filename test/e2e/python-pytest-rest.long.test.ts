@@ -2,4 +2,6 @@
 import { pytest } from '../support/python.js';
 import t from '../support/tap.js';
 
-t.test('pytest', (t) => pytest(t, { requirements: 'requirements-test.txt', argv: ['--ignore-glob=*/test_[a-m]*.py'] }));
+t.test('pytest', (t) =>
+  pytest(t, { requirements: 'requirements-test.txt', argv: ['--replays', '--ignore-glob=*/test_[a-m]*.py'] }),
+);

@@ -56,7 +56,8 @@ export async function pytest(t: Test, { requirements, argv, environment }: Pytes
   const env = { PATH: `${process.env['PATH']}:/usr/sbin:/sbin`, ...environment };
   const { error, out } = await new Promise<{ error: unknown; out: string }>((resolve) => {
     // End before the runner's limit for the file. At SIGINT, pytest stops its servers and reports its failures.
-    const timeout = Math.max(1, Number(process.env['TAP_TIMEOUT'] ?? 900) - 30 - Math.round(process.uptime())) * 1_000;
+    const timeout =
+      Math.max(1, Number(process.env['TAP_TIMEOUT'] ?? 1_500) - 30 - Math.round(process.uptime())) * 1_000;
     const options = { cwd: packageFolder, env, timeout, killSignal: 'SIGINT' as const, maxBuffer: 64 << 20 };
     execFile(installed, ['-m', 'pytest', ...flags, ...argv], options, (error, out, err) => {
       resolve({ error, out: out + err });
@@ -64,6 +65,7 @@ export async function pytest(t: Test, { requirements, argv, environment }: Pytes
   });
   for (const [, name] of out.matchAll(/^PASSED (.*)/gm)) t.pass(name!);
   t.equal(error, null, out.replace(/^PASSED .*\n/gm, ''));
+  if (argv.includes('--replays')) t.ok(/^PASSED .*\[replayed/m.test(out), 'some tests were repeated with replays');
 }
 
 /** The Python examples of docs/install.md: a worker, and a client. */

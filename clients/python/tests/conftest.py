@@ -15,9 +15,9 @@ import pytest
 
 import taskd
 from taskd._http import Http, Request, Server
-from taskd._lease import Lease
-from taskd._session import Session
 from taskd._upgrade import UpgradeCheck, check_of
+
+pytest_plugins = ["replays"]
 
 ROOT = Path(__file__).parents[3]
 
@@ -87,26 +87,10 @@ class Taskd:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--uvloop", action="store_true", help="make each event loop of this process with uvloop")
-    parser.addoption("--replays", action="store_true", help="give all tests the fixture `replays`")
-
-
-@pytest.fixture
-def replays(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A flow leaves its worker at each wait, as in a full one, so that what follows gets the stored steps."""
-    post = Session.post
-
-    async def leave(session: Session, lease: Lease, operation: str, body: Any, retry_for: float) -> Any:
-        if body.get("mayBeAtWork") is False:
-            return {"steps": [], "entries": 0, "mustLeave": True}
-        return await post(session, lease, operation, body, retry_for)
-
-    monkeypatch.setattr(Session, "post", leave)
 
 
 @pytest.fixture(autouse=True)
-def chosen_options(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if request.config.getoption("replays") and not request.node.get_closest_marker("lingers"):
-        request.getfixturevalue("replays")
+def chosen_loop(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.config.getoption("uvloop"):
         for name in ("asyncio.new_event_loop", "asyncio.events.new_event_loop"):
             monkeypatch.setattr(name, importlib.import_module("uvloop").new_event_loop)
