@@ -57,8 +57,9 @@ export class TimeSkipper {
       const nextMs = records < 0 ? 0 : this.#nextWakeMs();
       if (nextMs > 0 && records === before) return nextMs;
       before = records;
-      if (records < 0) await elapse(clock, 1);
       const waitedMs = clock.monotonicMs() - sinceMs;
+      // A check in each millisecond would take much CPU time from the work that is awaited.
+      if (records < 0) await elapse(clock, 1 + Math.floor(waitedMs / 100));
       if (waitedMs >= restMsMax) {
         const what = `advance gave up with ${leftMs} ms left, because the work did not end within ${restMsMax / 1_000} s`;
         throw new TaskdError(ErrorCode.DEADLINE, `${what}: ${this.#obstacle()}`);

@@ -81,6 +81,15 @@ async function startWorker([program, ...argv]: readonly string[]): Promise<() =>
   };
 }
 
+/** On a busy machine, the work of one moment can take longer than one `advance` waits. */
+async function advance(server: TestServer, ms: number, tries = 6): Promise<void> {
+  await server.advance(ms).catch((error: Error) => {
+    const leftMs = /gave up with (\d+) ms left/.exec(error.message)?.[1];
+    if (leftMs === undefined || tries === 1) throw error;
+    return advance(server, Number(leftMs), tries - 1);
+  });
+}
+
 async function playTogether(server: TestServer, runs: readonly ServedRun[]): Promise<void> {
   await Promise.all(runs.map((run) => run.submit()));
   let isOver = false;
@@ -89,14 +98,13 @@ async function playTogether(server: TestServer, runs: readonly ServedRun[]): Pro
     return isOver;
   }, 50);
   try {
-    // On a busy machine, the first executions can take longer than one `advance` waits.
-    await server.advance(0).catch(() => server.advance(0));
+    await advance(server, 0);
     // The server doesn't know of work outside steps, so `advance` doesn't wait for it.
     const stuck = AbortSignal.timeout(stuckMs);
     for (const run of runs) if (uses(run.play.story, 'work')) await poll(() => stuck.aborted || run.hasEnded(), 100);
     for (let hour = 0; hour < hoursMax; hour++) {
-      while ((await Promise.all(runs.map((run) => run.atRest(hour)))).includes(true)) await server.advance(0);
-      await server.advance(hourMs);
+      while ((await Promise.all(runs.map((run) => run.atRest(hour)))).includes(true)) await advance(server, 0);
+      await advance(server, hourMs);
     }
   } finally {
     isOver = true;
