@@ -2,7 +2,10 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
 
-const onPath = (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, 'chromium'));
+/** The shell shows pages with the same engine, but saves the CPU time of a browser's window for each of them. */
+const onPath = ['chromium-headless-shell', 'chromium'].flatMap((name) =>
+  (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, name)),
+);
 const path = process.env['TASKD_TEST_CHROMIUM'] ?? onPath.find((file) => existsSync(file)) ?? '/usr/bin/chromium';
 
 /** Why no browser can be started here; undefined if one can. */

@@ -1,6 +1,6 @@
 /** The page Servers, while real servers are drained, paused and killed. */
 import { spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
@@ -63,7 +63,9 @@ t.test('three servers with security on, through a failover and the loss of the m
   const TASKD_JOIN = await programs[0]!.waitFor('it printed TASKD_JOIN', (line) => /TASKD_JOIN='(.*)'/.exec(line)?.[1]);
   programs.push(start(t, 'b', flagsOf(1), { TASKD_JOIN }), start(t, 'c', flagsOf(2), { TASKD_JOIN }));
   await Promise.all(programs.map(whenReady));
-  const TASKD_SERVER = readFileSync(join(folder, 'c', 'security', 'admin'), 'utf8').trim();
+  const adminFile = join(folder, 'c', 'security', 'admin');
+  await poll(() => existsSync(adminFile));
+  const TASKD_SERVER = readFileSync(adminFile, 'utf8').trim();
   const taskctl = (...argv: string[]) => runProgram('taskctl', argv, { environment: { TASKD_SERVER } });
   await poll(async () => (await taskctl('cluster', 'health')).code === 0);
   const issued = JSON.parse((await taskctl('tokens', 'add', 'ops', '--admin', '--json')).out);
