@@ -70,6 +70,7 @@ export class Shops {
     this.#client = new TaskdClient({ servers: `127.0.0.1:${port}`, logger: silentLogger });
     this.#environment = {
       ...cleanEnvironment(),
+      PYTHONDONTWRITEBYTECODE: '',
       PYTHONPYCACHEPREFIX: join(this.#folder, 'bytecode'),
       TASKD_HTTP: `http://127.0.0.1:${adminPort}`,
       SHOP_DATABASE_PORT: String(database.port),
