@@ -6,8 +6,8 @@
  *   npm run test:long                     all *.long.test.ts: those that take long, or need other programs than Node.js
  *   npm test -- --all                     both kinds of files, with all random cases
  * Options: --grep REGEXP runs only the top-level tests with a matching name, --verbose prints every assertion, and
- * --jobs N sets the number of processes. --save-times writes the time of each file to test/times.json, and
- * --save-results FILE writes each file's failed and skipped tests as JSON. On Linux, --as-macos imitates macOS.
+ * --jobs N limits the number of processes. --save-times writes the time of each file to test/times.json. On Linux,
+ * --as-macos imitates macOS.
  *
  * tap's own command starts a process for each file, and loads hooks into every process that a test starts. Both take
  * longer than most of the tests. Here related files share a process.
@@ -30,21 +30,28 @@ const { dirname, join, relative, resolve, sep } = require('node:path');
 const { pathToFileURL } = require('node:url');
 const { inspect, parseArgs } = require('node:util');
 const { Parser } = require('tap-parser');
+const { keepCoresBusy } = require('./test-jobs.cjs');
 
 const root = join(__dirname, '..');
 /** For each file. */
-const TIMEOUT_SECONDS = 900;
+const TIMEOUT_SECONDS = 1_500;
 /** The seconds that each file took. It lacks new files, and the quick ones below a second. */
 const TIMES = join(root, 'test', 'times.json');
 const SLOWEST_SHOWN = 10;
 /**
- * Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. Most
- * of their code doesn't run long enough to repay the time that V8 takes for inlining.
+ * Tests make much short-lived garbage, and keep all cores busy. So collect less often, and without helper threads. By
+ * default, their buffers alone cause a full collection after each 64 MB. Most of their code doesn't run long enough to
+ * repay the time that V8 takes for inlining.
  */
 const V8_FLAGS = [
   '--min-semi-space-size=32',
   '--max-semi-space-size=32',
   '--no-parallel-scavenge',
+  '--initial-old-space-size=512',
+  '--heap-growing-percent=200',
+  '--external-memory-accounted-in-global-limit',
+  '--external-memory-max-growing-factor=3',
+  '--no-memory-reducer',
   '--no-turbo-inlining',
 ];
 /** The quick files of each row's folders share a process, because they run much of the same code. */
@@ -145,30 +152,29 @@ async function runGroup(name, files, { all, grep, verbose, isOnly }) {
   const killer = setTimeout(() => child.kill('SIGKILL'), (TIMEOUT_SECONDS + 30) * 1000);
   const counts = { passed: 0, failed: 0, skipped: 0 };
   const times = [];
-  const outcomes = files.map((file) => ({ file, hasEnded: false, passed: 0, failed: [], skipped: [] }));
+  const outcomes = files.map(() => ({ ran: 0, skipped: 0 }));
   const current = () => outcomes[times.length] ?? outcomes.at(-1);
   let report = '';
   let stderr = '';
   const parser = new Parser();
   parser.on('pass', () => {
     counts.passed++;
-    current().passed++;
+    current().ran++;
   });
   parser.on('skip', ({ fullname, skip }) => {
     if (String(skip).startsWith('filter')) return;
     counts.skipped++;
-    current().skipped.push(fullname);
+    current().skipped++;
     report += `  skipped: ${fullname}: ${skip}\n`;
   });
   parser.on('fail', (result) => {
     counts.failed++;
-    current().failed.push(result.fullname);
+    current().ran++;
     if (!verbose) report += `  not ok: ${result.fullname}\n${explanation(result.diag ?? {})}`;
   });
   parser.on('comment', (line) => {
     const ms = /^# file took (\d+) ms/.exec(line)?.[1];
     if (ms === undefined) return;
-    current().hasEnded = true;
     times.push([files[times.length], ms / 1000]);
     killer.refresh();
   });
@@ -180,9 +186,7 @@ async function runGroup(name, files, { all, grep, verbose, isOnly }) {
   clearTimeout(killer);
   if (counts.failed === 0 && (code !== 0 || !parser.ok || parser.count === 0)) {
     counts.failed++;
-    const failure = `the process ended with ${signal ?? `exit code ${code}`} after ${parser.count} tests`;
-    current().failed.push(failure);
-    report += `  not ok: ${failure}\n`;
+    report += `  not ok: the process ended with ${signal ?? `exit code ${code}`} after ${parser.count} tests\n`;
   }
   const seconds = ((performance.now() - started) / 1000).toFixed(1);
   const line = `${counts.failed > 0 ? 'FAIL' : 'ok  '} ${name} (${counts.passed} passed, ${seconds} s)`;
@@ -198,9 +202,9 @@ function printSlowest(times) {
 }
 
 function printSkippedFiles(outcomes) {
-  const files = outcomes.filter(({ skipped }) => skipped.length > 0);
+  const files = outcomes.filter(({ skipped }) => skipped > 0);
   if (files.length === 0) return;
-  const whole = files.filter(({ passed, failed }) => passed + failed.length === 0).length;
+  const whole = files.filter(({ ran }) => ran === 0).length;
   process.stdout.write(`\nSkipped files: ${whole} wholly and ${files.length - whole} partly, of ${outcomes.length}\n`);
 }
 
@@ -218,6 +222,13 @@ function imitateMacos() {
   Object.assign(process.env, { IMITATED_SYSTEM: 'darwin', NODE_OPTIONS, TMPDIR: link });
 }
 
+/** Lets the processes of tests, and those that they start, compile each module only once between them. */
+function shareCompiledCode() {
+  const folder = mkdtempSync(join(tmpdir(), 'taskd-test-code-'));
+  process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+  process.env.NODE_COMPILE_CACHE ??= folder;
+}
+
 async function main() {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
@@ -225,12 +236,10 @@ async function main() {
       long: { type: 'boolean', default: false },
       all: { type: 'boolean' },
       'save-times': { type: 'boolean' },
-      'save-results': { type: 'string' },
       'as-macos': { type: 'boolean' },
       grep: { type: 'string' },
       verbose: { type: 'boolean' },
-      // Many tests wait for other processes, so one more than the cores keeps all of them busy.
-      jobs: { type: 'string', default: String(availableParallelism() + 1) },
+      jobs: { type: 'string', default: String(3 * availableParallelism() + 1) },
     },
   });
   if (!/^[1-9]\d*$/.test(values.jobs)) throw new Error(`--jobs is "${values.jobs}": give a number of 1 or more`);
@@ -238,23 +247,19 @@ async function main() {
   const paths = positionals.length > 0 ? positionals : [join(root, 'test')];
   const queue = groups([...new Set(paths.flatMap((path) => testFiles(path, values)))]);
 
+  // Cached code would make coverage less exact.
+  if (queue.length > 1 && !process.env.NODE_V8_COVERAGE) shareCompiledCode();
   if (values['as-macos']) imitateMacos();
   const options = { ...values, isOnly: queue.length === 1 };
   const results = [];
-  const work = async () => {
-    for (let next; (next = queue.shift());) {
-      const [name, files] = next;
-      results.push({ name, ...(await runGroup(name, files, options)) });
-    }
-  };
-  await Promise.all(Array.from({ length: Number(values.jobs) }, work));
+  await keepCoresBusy(queue, Number(values.jobs), async ([name, files]) => {
+    results.push({ name, ...(await runGroup(name, files, options)) });
+  });
 
   const times = results.flatMap((result) => result.times);
   if (times.length > 1) printSlowest(times);
   if (values['save-times']) saveTimes(times);
-  const outcomes = results.flatMap((result) => result.outcomes);
-  printSkippedFiles(outcomes);
-  if (values['save-results']) writeFileSync(typedPath(values['save-results']), JSON.stringify(outcomes));
+  printSkippedFiles(results.flatMap((result) => result.outcomes));
 
   const total = (count) => results.reduce((sum, result) => sum + result[count], 0);
   const failed = results.filter((result) => result.failed > 0).map(({ name }) => name);

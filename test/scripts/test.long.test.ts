@@ -7,7 +7,8 @@ import t, { type Test } from '../support/tap.js';
 
 /** A clone with these tests, already built. */
 function cloneWith(t: Test, tests: Record<string, string>): Clone {
-  const clone = new Clone(t, ['package.json', 'scripts/test.cjs', 'scripts/test-process.cjs', 'build/test/support']);
+  const runner = ['test', 'test-jobs', 'test-process'].map((name) => `scripts/${name}.cjs`);
+  const clone = new Clone(t, ['package.json', ...runner, 'build/test/support']);
   clone.write('test/times.json', '{}');
   for (const [name, body] of Object.entries(tests)) {
     clone.write(`test/${name}.test.ts`, '');
@@ -75,15 +76,10 @@ t.test(
     });
     const run = (...argv: string[]) => clone.node('scripts/test.cjs', ...argv);
     t.match(run(), { code: 0, out: /\n4 passed, 0 failed\n$/ });
-    t.match(run('--as-macos', '--save-results', join(clone.folder, 'results.json')), {
+    t.match(run('--as-macos'), {
       code: 0,
       out: /special: needs Linux: a reason\n.*1 wholly and 1 partly, of 3\n\n2 passed, 0 failed, 2 skipped\n$/s,
     });
-    t.has(JSON.parse(readFileSync(join(clone.folder, 'results.json'), 'utf8')), [
-      { file: 'test/a/part.test.ts', hasEnded: true, passed: 1, failed: [], skipped: ['special'] },
-      { passed: 1, skipped: [] },
-      { passed: 0, skipped: ['special'] },
-    ]);
     t.equal(run('--as-macos', 'test/a/whole.test.ts').code, 0);
   },
 );
