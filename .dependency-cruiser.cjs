@@ -135,11 +135,11 @@ const coreRules = [
   },
   {
     // The owner makes runs READY when their time has come, and asks the replayer what a record has settled.
-    name: 'the-owner-changes-the-state-by-records',
+    name: 'the-owner-imports-no-machine-of-replay',
     from: { path: `${core}owner/` },
     to: { path: `${core}(replay|checkpoints)/`, pathNot: `${core}replay/(waiting/run-waiting|replayer)\\.ts$` },
   },
-  { name: 'queries-change-no-state', from: { path: `${core}queries/` }, to: { path: `${core}(replay|checkpoints)/` } },
+  { name: 'queries-import-no-replay', from: { path: `${core}queries/` }, to: { path: `${core}(replay|checkpoints)/` } },
 ];
 
 const names = Object.keys(layers);

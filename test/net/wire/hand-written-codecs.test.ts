@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import protobufjs from 'protobufjs';
 import { root } from '../../../scripts/support/programs.js';
 import { encodeSubmit } from '../../../src/client/jobs/submitter.js';
+import { growths } from '../../../src/model/generated/growths.js';
 import { historyPayloadBytesMax } from '../../../src/model/history-limits.js';
 import { appNamedBy } from '../../../src/model/state-growth.js';
 import type { Range } from '../../../src/net/wire/fields.js';
@@ -23,6 +24,7 @@ import {
   readReport,
   readSubmit,
 } from '../../../src/roles/scheduler/core/formats/hot-records.js';
+import { recordRowOf } from '../../../src/roles/scheduler/core/replay/records/record-types.js';
 import { carryOutline } from '../../../src/roles/scheduler/core/tables/log/log-space.js';
 import { labelledPolicy } from '../../../src/roles/scheduler/core/tables/runs/policy-labels.js';
 import { decodeKeys } from '../../../src/roles/scheduler/core/tables/submissions/idempotency-keys.js';
@@ -317,10 +319,12 @@ t.test('artifact-store.ts finds all that an ArtifactFolder refers to in its dige
 });
 
 t.test('state-growth.ts finds the app in each command that grows the state', async (t) => {
-  const ofWork = ['RunSubmit', 'RunSignal', 'JobPut', 'JobsProposed', 'JobRun'];
-  const ofSettings = ['CalendarPut', 'BudgetPut', 'AppPause', 'WorkerPause', 'AppLimits', 'AppRetention'];
-  for (const name of [...ofWork, ...ofSettings]) {
-    const type = taskd.RecordType[name.replace(/\B[A-Z]/g, '_$&').toUpperCase() as keyof typeof taskd.RecordType];
+  const commands = Object.keys(growths)
+    .map((name) => taskd.RecordType[name as keyof typeof growths])
+    .filter((type) => recordRowOf(type)!.writer === 'client' && type !== taskd.RecordType.RUN_REPLAY);
+  t.ok(commands.length > 0);
+  for (const type of commands) {
+    const name = Object.entries(taskd).find(([, codec]) => codec === recordRowOf(type)!.codec)![0];
     t.equal(appNamedBy({ type, value: encode(name, { appId: 300, run: 5, name: 'n' }) }), 300, name);
   }
 });

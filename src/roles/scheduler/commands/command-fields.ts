@@ -12,9 +12,9 @@ import { replayRulesNewest } from '../../../model/replay-rules.js';
 import { checkedTraceparent } from '../../../model/trace-option.js';
 import { lacksBody } from '../../../model/values/detached.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
+import { keyRefusal, signalRefusal } from '../core/derived/signal-checks.js';
 import { newSubmitFields, noBytes, readSubmit } from '../core/formats/hot-records.js';
 import type { JobSnapshot } from '../core/queries/snapshots.js';
-import { keyRefusal, signalRefusal } from '../core/replay/steps/signals.js';
 import { runSpec } from '../core/tables/runs/retry-policy.js';
 import { keysProblem, submitProblem } from '../core/tables/submissions/submit-rules.js';
 

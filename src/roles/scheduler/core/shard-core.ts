@@ -15,12 +15,14 @@ import { isFailedTry } from './owner/avoidance/avoidance.js';
 import { type ForeignLeases, type LeaseFacts, leaseFacts } from './owner/budgets/payment-desk.js';
 import { type Effect, EffectQueue } from './owner/decisions/effects.js';
 import type { Shortage } from './owner/decisions/shortage.js';
+import type { ToldWait } from './owner/holds/blockers.js';
 import type { JobDirectory } from './owner/jobs/dependencies.js';
 import { Dependencies } from './owner/jobs/dependencies.js';
 import { JobPlanner, type Planner } from './owner/jobs/job-planner.js';
 import { type OwnerServices, Ownership } from './owner/ownership.js';
 import type { PickerSource } from './owner/routing/router.js';
 import type { ForeignWork } from './owner/runs/dead-letter-waits.js';
+import { lendPlaces } from './owner/runs/lend-places.js';
 import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './owner/runs/step-requests.js';
 import { type CheckedThrottles, checkThrottles, throttledBudget } from './owner/runs/throttle-requests.js';
 import type { BlockedWorker } from './owner/sessions/blocked-workers.js';
@@ -652,6 +654,11 @@ export class ShardCore {
     if (lease.steps.some(isFailedTry) && avoidance.shouldMove(row, monoMs)) stored.shouldMove = true;
     if (lowMemory.holds(row)) stored.isPaused = true;
     return stored;
+  }
+
+  /** See lend-places.ts. */
+  lendPlaces(shard: number, waits: readonly ToldWait[]): boolean {
+    return lendPlaces(this.#state, shard, waits);
   }
 
   // Time.

@@ -106,9 +106,9 @@ export class ShardMemory {
 
   /** Asks the row of a client's addition. A malformed one takes no place, because replay refuses it. */
   hasPlaceFor({ type, value = noBytes }: TypedRecord): boolean {
-    const { codec, hasPlace } = recordRowOf(type)!;
+    const { codec, addsNothing } = recordRowOf(type)!;
     const message = tryDecode(codec, value);
-    return message === undefined || hasPlace!(this.#state, message);
+    return message === undefined || addsNothing!(this.#state, message);
   }
 
   /** True if a RunsForgotten would drop the receipts of signals. Time alone drops none. */

@@ -6,7 +6,7 @@ import { pageSize } from '../../../runtime/paging.js';
 import { inSlices } from '../../../runtime/slices.js';
 import { elapse, within } from '../../../runtime/waiting.js';
 import type { AppDirectory } from '../apps/app-directory.js';
-import { type RunError } from '../core/derived/run-error.js';
+import type { RunError } from '../core/derived/run-error.js';
 import { type ErrorText, type Group, shownLengthMax } from '../core/queries/failure-groups.js';
 import { mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';

@@ -34,7 +34,7 @@ export interface Outcome extends taskd.WaitOutcome.$Properties {
   readonly bytes?: number;
 }
 
-/** For the fields of a run that `outcomeBytes` leaves out. A frame has room for twice as much. */
+/** For a run's fields other than its result and its texts. A frame has room for twice as much. */
 const viewBytes = 512;
 const noBytes = new Uint8Array(0);
 

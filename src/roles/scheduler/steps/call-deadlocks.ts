@@ -96,6 +96,6 @@ export class CallDeadlocks {
     const told = toldIn(request.calls);
     this.#told.set(worker, told);
     const all = [...told, ...toldIn(request.timedCalls)];
-    if (driver.core.slots.lendPlaces(driver.shard, all)) driver.planEffects();
+    if (driver.core.lendPlaces(driver.shard, all)) driver.planEffects();
   }
 }

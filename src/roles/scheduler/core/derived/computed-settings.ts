@@ -1,9 +1,9 @@
 /** Checks what a worker has computed for a run. The owner does that before it writes a RunPrepared, and replay again. */
 import { usesProblem } from '../../../../model/budget-rules.js';
-import { type Computable } from '../../../../model/lack-labels.js';
+import type { Computable } from '../../../../model/lack-labels.js';
 import { labelsProblem, lengthProblem, runKeyBytesMax } from '../../../../model/policy-rules.js';
-import { taskd } from '../../../../net/wire/generated/messages.js';
-import { type FixedState } from './fixed-settings.js';
+import type { taskd } from '../../../../net/wire/generated/messages.js';
+import type { FixedState } from './fixed-settings.js';
 
 /** Returns what is wrong with the values that a worker has computed, or ''. */
 export function computedProblem(values: Partial<Pick<taskd.RunPrepared, Computable>>): string {

@@ -1,6 +1,6 @@
 import { NumberList } from '../../../../base/number-list.js';
 import { eachBelow, type Sliced } from '../../../../base/sliced.js';
-import { type RunTable } from '../tables/runs/run-table.js';
+import type { RunTable } from '../tables/runs/run-table.js';
 
 /** Returns the ids of the chosen runs, highest first. */
 export function* newestFirst(runs: RunTable, isChosen: (row: number) => boolean): Sliced<NumberList> {

@@ -1,5 +1,6 @@
 /** The overlap rule: whether a job has room for another run. Replay uses it too, so it reads only replayed state. */
 
+import { runArgumentsBytesMax } from '../../../../base/limits.js';
 import { queueMaxDefault } from '../../../../model/policy-rules.js';
 import { replayRulesJobChanges } from '../../../../model/replay-rules.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -54,4 +55,15 @@ function activeMax({ overlap, queueMax }: taskd.JobPolicy): number {
   if (overlap === Overlap.OVERLAP_SKIP) return 1;
   if (overlap === Overlap.OVERLAP_CANCEL_PREVIOUS) return Number.POSITIVE_INFINITY;
   return (queueMax || queueMaxDefault) + (overlap === Overlap.OVERLAP_QUEUE_ALL ? 1 : 0);
+}
+
+/** Returns the reason for refusing the run that a JobRun requests, or an empty string if the run is allowed. */
+export function jobRunProblem(message: taskd.JobRun, isOverlapping: boolean): string {
+  const bytes = message.arguments?.length ?? 0;
+  if (bytes > runArgumentsBytesMax)
+    return `the arguments have ${bytes} bytes; at most ${runArgumentsBytesMax} are allowed`;
+  if (!isOverlapping) return '';
+  if (message.fireMs != null)
+    return `the job has ${liveRunsMax} unfinished runs, which is the limit: backfill the rest later`;
+  return 'the job has as many unfinished runs as its overlap setting allows (by default, one running and one waiting): try again later';
 }

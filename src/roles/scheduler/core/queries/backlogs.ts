@@ -90,7 +90,7 @@ export class Backlogs {
         find: () => undefined,
         hasLeft: () => false,
       },
-      concurrencyOf: (appId) => this.#state.queues.app(appId).limits?.concurrency ?? 0,
+      concurrencyOf: (appId) => this.#state.queues.apps.get(appId)?.limits?.concurrency ?? 0,
     };
   }
 

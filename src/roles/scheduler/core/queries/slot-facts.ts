@@ -1,5 +1,5 @@
 import { childOf, type RunAddress } from '../derived/run-address.js';
-import { type Blockers, type Search, type ToldWait } from '../owner/holds/blockers.js';
+import type { Blockers, Search, ToldWait } from '../owner/holds/blockers.js';
 import { blockersOf } from '../owner/holds/holds.js';
 import type { Waiters } from '../owner/holds/waiters.js';
 import { offers, type Session, type SessionInfo } from '../owner/sessions/session.js';
@@ -69,24 +69,6 @@ export class SlotFacts {
 
   addTold(waiters: Waiters, lease: ToldWait['leases'][number], told: ToldWait): void {
     waiters.addTold(this.#state, lease, told);
-  }
-
-  /** Lets the runs of this shard that a worker's processors await use their places. Returns true if that needs a round. */
-  lendPlaces(shard: number, waits: readonly ToldWait[]): boolean {
-    const { runs, queues, workers, gates, limitChanges } = this.#state;
-    gates.lenders.prune();
-    for (const { appId, workerId, leases, runs: awaited } of waits) {
-      // The runs of a batch have one call of their processor, which lends one place.
-      const lease = leases.find((each) => each.shard === shard);
-      const row = lease === undefined ? 0 : runs.find(lease.run);
-      if (row === 0 || !runs.isLeased(row) || queues.of(row).app.id !== appId) continue;
-      if (workers.at(runs.worker.get(row)).workerId !== workerId) continue;
-      limitChanges.awaited(
-        lease!,
-        awaited.flatMap((each) => (each.shard === shard ? each.run : [])),
-      );
-    }
-    return limitChanges.hasWork;
   }
 
   addUnpaid(waiters: Waiters, shard: number): void {

@@ -2,7 +2,7 @@
 
 import type { OwnReason } from '../../../../../base/reason-sentences.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
-import { type RunAddress } from '../../derived/run-address.js';
+import type { RunAddress } from '../../derived/run-address.js';
 import type { PartGroup } from '../../tables/relations/part-group.js';
 import type { WindDown, WindDowns } from '../../tables/relations/wind-downs.js';
 import { Flag, Place, Trait } from '../../tables/runs/run-table.js';

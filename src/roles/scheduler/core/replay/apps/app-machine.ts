@@ -30,7 +30,7 @@ type State = Tables<
   | 'refuse'
 >;
 
-/** Applies the records that concern a whole app: AppLimits, AppPause, WorkerPause, PauseCopy, CalendarPut and AppDelete. */
+/** Applies the records that concern a whole app. */
 export class AppMachine {
   readonly #state: State;
   readonly #runs: RunMachine;

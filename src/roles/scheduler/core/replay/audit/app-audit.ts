@@ -1,6 +1,6 @@
 /** What the audit trail gets of the records about a whole app. See changes.ts. */
 import { replayRulesErasure, replayRulesPayments } from '../../../../../model/replay-rules.js';
-import { taskd } from '../../../../../net/wire/generated/messages.js';
+import type { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { ShardState } from '../../tables/shard-state.js';
 import { type Change, type Changes, compared, type Value } from './changes.js';
 

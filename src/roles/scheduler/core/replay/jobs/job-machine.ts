@@ -8,7 +8,6 @@
  */
 
 import { ErrorCode } from '../../../../../base/errors.js';
-import { runArgumentsBytesMax } from '../../../../../base/limits.js';
 import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../../model/labels.js';
 import { lengthProblem } from '../../../../../model/policy-rules.js';
 import {
@@ -21,7 +20,7 @@ import {
 } from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { backfillEndMs } from '../../derived/backfills.js';
-import { liveRunsMax, overlaps } from '../../derived/overlap.js';
+import { jobRunProblem, liveRunsMax, overlaps } from '../../derived/overlap.js';
 import { isSkippedForSubmitted } from '../../derived/rivals.js';
 import { noBytes } from '../../formats/hot-records.js';
 import { isSameSchedule, jobPolicyOf } from '../../tables/jobs/job-schedule.js';
@@ -37,17 +36,6 @@ const { SkipReason } = taskd;
 const proposalsMax = 1_000;
 const noInputs: readonly taskd.Input[] = [];
 const aheadProblem = "the job's schedule has not reached this fire yet: backfill only the times before its next fire";
-
-/** Returns the reason for refusing the run that a JobRun requests, or an empty string if the run is allowed. */
-export function jobRunProblem(message: taskd.JobRun, isOverlapping: boolean): string {
-  const bytes = message.arguments?.length ?? 0;
-  if (bytes > runArgumentsBytesMax)
-    return `the arguments have ${bytes} bytes; at most ${runArgumentsBytesMax} are allowed`;
-  if (!isOverlapping) return '';
-  if (message.fireMs != null)
-    return `the job has ${liveRunsMax} unfinished runs, which is the limit: backfill the rest later`;
-  return 'the job has as many unfinished runs as its overlap setting allows (by default, one running and one waiting): try again later';
-}
 
 /** True if `put` changes a text about a job that is in force, and not its schedule. */
 function changesAbout(job: Job, put: taskd.JobPut, dialect: taskd.CronDialect): boolean {

@@ -22,7 +22,7 @@ export const APP_LIMITS: RecordRow<taskd.AppLimits> = {
   rules: replayRulesPolicies,
   right: 'manage',
   growth: 'addition',
-  hasPlace: ({ queues }, { appId }) => queues.apps.has(appId),
+  addsNothing: ({ queues }, { appId }) => queues.apps.has(appId),
   audit: limited,
   effect: ({ apps }, message, { offset }) => apps.limited(message, offset),
 };
@@ -33,7 +33,7 @@ export const APP_PAUSE: RecordRow<taskd.AppPause> = {
   rules: replayRulesTiming,
   right: 'manage',
   growth: 'addition',
-  hasPlace({ queues }, { appId, processor, pause }) {
+  addsNothing({ queues }, { appId, processor, pause }) {
     const app = queues.apps.get(appId);
     return !pause || (app !== undefined && (processor === '' || (app.pauses?.names.size ?? 0) < fewPauses));
   },
@@ -47,7 +47,7 @@ export const WORKER_PAUSE: RecordRow<taskd.WorkerPause> = {
   rules: replayRulesCentre,
   right: 'manage',
   growth: 'addition',
-  hasPlace({ queues }, { appId, pause }) {
+  addsNothing({ queues }, { appId, pause }) {
     const app = queues.apps.get(appId);
     return !pause || (app !== undefined && (app.pauses?.workers.size ?? 0) < fewPauses);
   },
@@ -72,7 +72,7 @@ export const CALENDAR_PUT: RecordRow<taskd.CalendarPut> = {
   rules: replayRulesPolicies,
   right: 'manage',
   growth: 'addition',
-  hasPlace({ queues }, { appId, calendar, remove }) {
+  addsNothing({ queues }, { appId, calendar, remove }) {
     if (!calendar || remove) return true;
     const { name, days, workdays } = calendar as taskd.Calendar;
     return days.length + workdays.length <= (queues.apps.get(appId)?.calendars.get(name)?.size ?? -1);

@@ -13,7 +13,7 @@ export const BUDGET_PUT: RecordRow<taskd.BudgetPut> = {
   rules: replayRulesBudgets,
   right: 'manage',
   growth: 'addition',
-  hasPlace({ queues, accounts }, { appId, name, value, remove }) {
+  addsNothing({ queues, accounts }, { appId, name, value, remove }) {
     const budget = queues.apps.get(appId)?.budgets.get(name);
     return remove || (budget !== undefined && (value === '' || accounts.ownLimits(budget, value) !== undefined));
   },

@@ -28,7 +28,7 @@ export const APP_RETENTION: RecordRow<taskd.AppRetention> = {
   rules: replayRulesErasure,
   right: 'manage',
   growth: 'addition',
-  hasPlace: ({ queues }, { appId }) => queues.apps.has(appId),
+  addsNothing: ({ queues }, { appId }) => queues.apps.has(appId),
   audit: retained,
   effect: ({ eraser }, message, { offset }, appendMs) => eraser.retained(message, offset, appendMs),
 };

@@ -1,4 +1,4 @@
-/** The rows of the records about jobs. See job-machine.ts, and job-batches.ts for those that change several at once. */
+/** The rows of the records about jobs. See job-machine.ts, and batch-machine.ts for those that change several at once. */
 
 import { digestTextLength } from '../../../../../base/digest.js';
 import { ErrorCode } from '../../../../../base/errors.js';
@@ -23,7 +23,7 @@ export const JOB_PUT: RecordRow<taskd.JobPut> = {
   rules: replayRulesFirst,
   right: 'manage',
   growth: 'addition',
-  hasPlace: (state, put) => replacesAsMuch(state, put.appId, put),
+  addsNothing: (state, put) => replacesAsMuch(state, put.appId, put),
   audit: proposed,
   effect({ state, jobs }, put, { offset }) {
     if (!checkName(state, put.name, offset)) return false;
@@ -170,7 +170,7 @@ export const JOBS_PROPOSED: RecordRow<taskd.JobsProposed> = {
   rules: replayRulesDeclarations,
   right: 'manage',
   growth: 'addition',
-  hasPlace: (state, { appId, puts }) => puts.every((put) => replacesAsMuch(state, appId, put as taskd.JobPut)),
+  addsNothing: (state, { appId, puts }) => puts.every((put) => replacesAsMuch(state, appId, put as taskd.JobPut)),
   audit: batchProposed,
   effect: ({ batches }, message, { offset }) => batches.proposed(message, offset),
 };

@@ -17,7 +17,7 @@ export interface Basics<Message> {
   readonly codec: { decode(value: Uint8Array): Message };
   /** The replay rules from which on the type counts. An earlier record is void. */
   readonly rules: number;
-  /** Is called before the effect, and what it returns after it. The audit trail gets the changes that this finds. */
+  /** Called before the effect. It returns a function that lists the changes afterwards, for the audit trail. */
   readonly audit: 'none' | ((state: ShardState, message: Message, record: StoredRecord) => Changes | undefined);
 }
 
@@ -38,18 +38,21 @@ type Writing<Message> =
       readonly writer: Message extends { readonly epoch: number } ? 'owner' : never;
       readonly settles: Settles<Message>;
     }
-  /** Replay checks no epoch, so a past owner's record counts too. The effect checks what it must, such as a lease. */
+  /** The replayer passes on a past owner's record too. The effect checks what it must, such as a lease or the epoch. */
   | { readonly writer: 'any owner' };
 
 export type Writer = Writing<{ epoch: number; run: number }>['writer'];
 
-/** The library and the broker get `growth` through model/state-growth.ts. */
+/**
+ * The library and the broker get `growth` through model/state-growth.ts. If a client's record grows the state, that file
+ * reads its `app_id` from field 1, and scripts/e2e/memory-loads.ts needs a load for it.
+ */
 type Growing<Message> = (
   | { readonly growth: Exclude<Growth, 'addition'> }
   | {
       readonly growth: 'addition';
       /** True if the record removes something, or takes the place of something as large. Low memory admits it then. */
-      readonly hasPlace: (state: ShardState, message: Message) => boolean;
+      readonly addsNothing: (state: ShardState, message: Message) => boolean;
     }
 ) & {
   /** The most memory that a byte of the record takes once it is replayed; default 2. */
@@ -68,6 +71,7 @@ export type Effect<Message, Result = boolean> = (
 
 export type RawEffect = (machines: Machines, record: StoredRecord, appendMs: number) => boolean;
 
+/** A row has one of these three effects. Most have `effect`. */
 type Applying<Message> =
   | { readonly effect: Effect<Message> }
   | {

@@ -53,7 +53,7 @@ export interface AnyRecordRow extends Basics<AnyMessage> {
   readonly ifMalformed: ((state: ShardState, offset: number) => void) | undefined;
   readonly settles: Settles<AnyMessage>;
   readonly growth: Growth;
-  readonly hasPlace: ((state: ShardState, message: AnyMessage) => boolean) | undefined;
+  readonly addsNothing: ((state: ShardState, message: AnyMessage) => boolean) | undefined;
   readonly expansion: number;
   readonly mayFreeMuch: boolean;
   readonly effect: Effect<AnyMessage> | undefined;
@@ -73,12 +73,12 @@ const classesOf: Record<Writer, number> = {
 };
 
 function completed(row: AnyRecordRow): AnyRecordRow {
-  const { codec, writer, rules, right, ifMalformed, settles = 'nothing', growth, hasPlace } = row;
+  const { codec, writer, rules, right, ifMalformed, settles = 'nothing', growth, addsNothing } = row;
   const { expansion = 2, mayFreeMuch = false, audit, slicedAudit, effect, slicedEffect, rawEffect } = row;
   const classes = classesOf[writer];
   // biome-ignore format: the fields of the two lines above
   return {
-    codec, writer, rules, right, ifMalformed, settles, growth, hasPlace,
+    codec, writer, rules, right, ifMalformed, settles, growth, addsNothing,
     expansion, mayFreeMuch, audit, slicedAudit, effect, slicedEffect, rawEffect, classes,
   };
 }

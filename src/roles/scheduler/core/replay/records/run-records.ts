@@ -15,7 +15,7 @@
  * | the attempt continues outside the worker | RunReport         | owner* | RUNNING, until a later RunReport               |
  * | the processor stores a step              | RunStep           | owner  | unchanged; its journal gets an entry           |
  * | the processor has emitted values         | RunOutput         | owner  | unchanged; watchers get the values             |
- * | the processor has reported progress      | RunsProgressed    | owner  | unchanged; run-progress.ts      has it         |
+ * | the processor has reported progress      | RunsProgressed    | owner  | unchanged; run-progress.ts has it              |
  * | the processor only waits                 | RunReport         | owner* | SCHEDULED until its journal gets an entry      |
  * | a sleep or a timeout is over             | StepDue           | owner  | READY if the run was suspended                 |
  * | code goes on after a suspension          | RunWoken          | owner  | READY if the run was suspended                 |

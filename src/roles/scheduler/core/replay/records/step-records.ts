@@ -49,7 +49,7 @@ export const RUN_SIGNAL: RecordRow<taskd.RunSignal> = {
   rules: replayRulesSteps,
   right: 'submit',
   growth: 'addition',
-  hasPlace(state, signal) {
+  addsNothing(state, signal) {
     const run = signal.appId == null ? signal.run : keyHolder(state, signal, Number.POSITIVE_INFINITY);
     return run !== undefined && awaitsSignal(state.journals.of(state.journals.rowFor(run)), signal);
   },

@@ -4,20 +4,16 @@
  */
 
 import { sameBytes } from '../../../../../base/bytes.js';
-import { digestTextLength } from '../../../../../base/digest.js';
 import { ErrorCode } from '../../../../../base/errors.js';
-import { runArgumentsBytesMax } from '../../../../../base/limits.js';
 import { takesSignal } from '../../../../../model/event-order.js';
-import { runKeyBytesMax, signalAboutProblem } from '../../../../../model/policy-rules.js';
 import {
   replayRulesConversations,
   replayRulesDefaults,
-  replayRulesLibraries,
   replayRulesMailbox,
 } from '../../../../../model/replay-rules.js';
-import { inboxSignalsMax, stepBytesMax, stepNameLengthMax } from '../../../../../model/steps.js';
-import { lacksBody } from '../../../../../model/values/detached.js';
+import { inboxSignalsMax, stepBytesMax } from '../../../../../model/steps.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
+import { keyRefusal, signalRefusal } from '../../derived/signal-checks.js';
 import { unknownSignalRefusal } from '../../derived/signal-names.js';
 import { keyHash } from '../../formats/key-hash.js';
 import type { ReadonlyJournal, Signal } from '../../tables/journals/journal.js';
@@ -36,43 +32,6 @@ const startBytesMax = 16 * 1024;
 
 /** Applies an encoded RunSubmit that is part of the record at `offset`. */
 export type Submit = (offset: number, value: Uint8Array, appendMs: number) => void;
-
-/** Returns why no run can take this signal, or undefined. */
-export function signalRefusal(
-  { name, about, value, valueArtifact, idempotencyKey }: taskd.RunSignal,
-  rules: number,
-): Refusal | undefined {
-  const invalid = (message: string): Refusal => ({ code: ErrorCode.INVALID, message });
-  if (name === '' || name.length > stepNameLengthMax) {
-    return invalid(`a signal's name must have 1 to ${stepNameLengthMax} characters, not ${name.length}`);
-  }
-  if (about && rules >= replayRulesConversations && signalAboutProblem(about))
-    return invalid(signalAboutProblem(about));
-  if (Buffer.byteLength(idempotencyKey) > runKeyBytesMax) {
-    return invalid(
-      `the signal's idempotency key has more than ${runKeyBytesMax} bytes: use a shorter one, or its hash`,
-    );
-  }
-  const hasBody = (): boolean => (rules < replayRulesLibraries ? value.length > 0 : !lacksBody(value));
-  if (valueArtifact !== '' && (valueArtifact.length !== digestTextLength || hasBody())) {
-    return invalid('value_artifact must be the digest of an artifact, and replaces value: set one of them');
-  }
-  if (value.length <= runArgumentsBytesMax) return undefined;
-  const message = `the signal's value has ${value.length} bytes, and at most ${runArgumentsBytesMax} are allowed: store it as an artifact, and set value_artifact`;
-  return { code: ErrorCode.TOO_LARGE, message };
-}
-
-/** The same for the fields that name a run by its key. */
-export function keyRefusal({ runKey, start }: Pick<taskd.RunSignal, 'runKey' | 'start'>): Refusal | undefined {
-  const invalid = (message: string): Refusal => ({ code: ErrorCode.INVALID, message });
-  if (runKey === '' || Buffer.byteLength(runKey) > runKeyBytesMax)
-    return invalid(`the run's idempotency key must have 1 to ${runKeyBytesMax} bytes`);
-  if (start == null) return undefined;
-  if (start.debounce != null)
-    return invalid("a run that a signal starts can't be debounced: the key already names one run");
-  if (start.parent != null || start.policy?.map) return invalid("a signal can't start a map or one of its items");
-  return undefined;
-}
 
 type State = Tables<
   | 'runs'

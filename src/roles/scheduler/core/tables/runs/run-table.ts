@@ -72,7 +72,7 @@ export const Place = {
   PERMIT: 2,
   /** The run is in a ready queue, behind other runs with its key. See `ReadyQueue`. */
   BEHIND_KEY: 4,
-  /** The run is due, but a hold keeps it SCHEDULED. See `Hold.keeps`. A run that waits for its preparation may be READY. */
+  /** The run is due, but other runs keep it SCHEDULED. See keepers.ts. A run that waits for its preparation may be READY. */
   HELD: 8,
   /** The run has kept its permit through a suspension, and has no lease. See gates.ts. */
   RESTING: 16,
