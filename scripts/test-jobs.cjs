@@ -7,7 +7,7 @@ const { availableParallelism, cpus } = require('node:os');
 
 const CHECK_MS = 1_000;
 /** A further job starts if the machine was idle for this share of one core since the last check. */
-const IDLE_CORES_MIN = 0.15;
+const IDLE_CORES_MIN = 0.05;
 
 const idleMsOfMachine = () => cpus().reduce((sum, { times }) => sum + times.idle, 0);
 

@@ -19,7 +19,7 @@ t.test('further jobs start only while CPU time is left, and up to the limit', as
     mock.timers.tick(1_000);
     return ends.length;
   };
-  t.strictSame([0, 50, 2_000, 0, 500, 500].map(startedAfter), [3, 3, 4, 4, 5, 5]);
+  t.strictSame([0, 20, 2_000, 0, 500, 500].map(startedAfter), [3, 3, 4, 4, 5, 5]);
 
   for (const end of ends.slice(0, 3)) end();
   await turn();
