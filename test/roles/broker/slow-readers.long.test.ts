@@ -1,6 +1,8 @@
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { correlationOf, Kind } from '../../../src/net/wire/frame.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
@@ -64,6 +66,17 @@ async function coldBroker(t: Test, isZeroCopy: boolean) {
   return { node, client, topicId, runtime, log, ask, readAll, folder };
 }
 
+setFlagsFromString('--expose-gc');
+const collect = runInNewContext('gc') as () => void;
+
+/** Leaves out garbage, such as that of the files that ran earlier in this process. */
+function keptBufferBytes(): number {
+  // The second collection waits until the buffers of the first are freed.
+  collect();
+  collect();
+  return process.memoryUsage().arrayBuffers;
+}
+
 /** Returns the frame of a fetch that requests as many bytes as possible. */
 function wholeLog(topicId: number, slot: number, checked = false): Uint8Array {
   const message = { partitions: [{ topicId }], bytesMax: fetchBytesMax, checked };
@@ -85,7 +98,7 @@ for (const isZeroCopy of [true, false]) {
       peers.push(peer);
     }
     t.ok((await readAll()) > 700);
-    const { arrayBuffers } = process.memoryUsage();
+    const arrayBuffers = keptBufferBytes();
     t.ok(runtime.net.regions.queued > 0);
     t.ok(arrayBuffers < 200e6, `${arrayBuffers} bytes for ${peers.length * fetches.length} MiB that wait`);
     for (const peer of peers) peer.socket.destroy();
@@ -146,7 +159,7 @@ t.test("readers of checked batches that never read don't exhaust the memory", as
     peers.push(peer);
   }
   t.ok((await readAll()) > 700);
-  const { arrayBuffers } = process.memoryUsage();
+  const arrayBuffers = keptBufferBytes();
   t.ok(arrayBuffers < 200e6, `${arrayBuffers} bytes for ${15 * 40} answers that wait`);
   const request = { partitions: [{ topicId }], bytesMax: fetchBytesMax, checked: true };
   const { message } = await client.connections.to(node.address, 'bulk').call(fetch, request, { deadlineMs: 20_000 });
