@@ -5,6 +5,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { freePort } from '../../../scripts/support/programs.js';
+import { ErrorCode, type TaskdError } from '../../../src/base/errors.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { startTestServer, type TestServer } from '../../../src/worker/testing.js';
 import { poll } from '../../support/poll.js';
@@ -26,6 +27,7 @@ export function served(protocol: 'native' | 'http', command: readonly string[]):
     const adminPort = protocol === 'http' ? await freePort() : undefined;
     const server = await startTestServer(adminPort === undefined ? {} : { adminPort });
     const client = new TaskdClient({ servers: server.servers });
+    const advance = patientAdvance(server, client);
     const port = adminPort ?? Number(server.servers[0]!.split(':')[1]);
     let alone: ServedRun | undefined;
     const proxy = await lossyProxy(port, async (requests) => alone?.losesAnswerTo(requests) ?? false);
@@ -53,9 +55,9 @@ export function served(protocol: 'native' | 'http', command: readonly string[]):
       const quiet = others.filter((run) => !stopping.includes(run));
       await inTurn(async () => {
         await replaceWorker();
-        for (const group of [quiet, stopping]) await playTogether(server, group);
+        for (const group of [quiet, stopping]) await playTogether(advance, group);
       });
-      for (alone of disturbing) await playTogether(server, [alone]);
+      for (alone of disturbing) await playTogether(advance, [alone]);
       return await Promise.all(runs.map((run) => run.ending()));
     } finally {
       await kill?.();
@@ -81,16 +83,28 @@ async function startWorker([program, ...argv]: readonly string[]): Promise<() =>
   };
 }
 
-/** On a busy machine, the work of one moment can take longer than one `advance` waits. */
-async function advance(server: TestServer, ms: number, tries = 6): Promise<void> {
-  await server.advance(ms).catch((error: Error) => {
-    const leftMs = /gave up with (\d+) ms left/.exec(error.message)?.[1];
-    if (leftMs === undefined || tries === 1) throw error;
-    return advance(server, Number(leftMs), tries - 1);
-  });
+type Advance = (ms: number) => Promise<void>;
+
+/** On a busy machine, the work of one moment can take longer than one `advance` waits. This calls it again for the rest. */
+function patientAdvance(server: TestServer, client: TaskdClient): Advance {
+  let goalMs = 0;
+  return async (ms) => {
+    goalMs += ms;
+    for (let tries = 1, leftMs = ms; ; tries++) {
+      try {
+        return await server.advance(leftMs);
+      } catch (error) {
+        if ((error as TaskdError).code !== ErrorCode.DEADLINE || tries === 6) throw error;
+      }
+      // The creation time of a run shows how far the server's clock is ahead.
+      const { id } = await client.runs.submit('clock', { processor: 'never', delayMs: 5_000 * hourMs });
+      const { createdMs } = await client.runs.get(id);
+      leftMs = Math.max(0, Math.min(leftMs, goalMs - (createdMs - Date.now())));
+    }
+  };
 }
 
-async function playTogether(server: TestServer, runs: readonly ServedRun[]): Promise<void> {
+async function playTogether(advance: Advance, runs: readonly ServedRun[]): Promise<void> {
   await Promise.all(runs.map((run) => run.submit()));
   let isOver = false;
   const watching = poll(async () => {
@@ -98,13 +112,13 @@ async function playTogether(server: TestServer, runs: readonly ServedRun[]): Pro
     return isOver;
   }, 50);
   try {
-    await advance(server, 0);
+    await advance(0);
     // The server doesn't know of work outside steps, so `advance` doesn't wait for it.
     const stuck = AbortSignal.timeout(stuckMs);
     for (const run of runs) if (uses(run.play.story, 'work')) await poll(() => stuck.aborted || run.hasEnded(), 100);
     for (let hour = 0; hour < hoursMax; hour++) {
-      while ((await Promise.all(runs.map((run) => run.atRest(hour)))).includes(true)) await advance(server, 0);
-      await advance(server, hourMs);
+      while ((await Promise.all(runs.map((run) => run.atRest(hour)))).includes(true)) await advance(0);
+      await advance(hourMs);
     }
   } finally {
     isOver = true;
