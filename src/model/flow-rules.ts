@@ -6,7 +6,7 @@
 import { invalid } from '../base/errors.js';
 import { shown } from '../base/options.js';
 import { taskd } from '../net/wire/generated/messages.js';
-import { isAside } from './past-check.js';
+import { isCatchUp } from './past-check.js';
 import type { RunStep } from './steps.js';
 
 type Step = taskd.Step.$Properties;
@@ -27,7 +27,7 @@ export function isStrict(head: { readonly isUndoing?: boolean; readonly beginsSt
 }
 
 /** True if the work goes on whatever the cancel refuses, so that the code gets the cancel only after its end. */
-export function isSpared({ kind, isCancellable, hasUndo, firstId }: OpenWork): boolean {
+export function outlastsCancel({ kind, isCancellable, hasUndo, firstId }: OpenWork): boolean {
   if (isCancellable || kind === 'sleep' || kind === 'waitFor') return false;
   // Nothing may begin that would need an undo, not even a step's next try. A child that exists only goes on.
   return !hasUndo || (kind === 'call' && firstId > 0);
@@ -39,7 +39,7 @@ export function isSpared({ kind, isCancellable, hasUndo, firstId }: OpenWork): b
  * infinite. `isStrict`: it may not begin cancellable work either.
  */
 export function cancelRefuses(work: OpenWork, cancelId: number, isStrict: boolean): boolean {
-  if (isSpared(work)) return false;
+  if (outlastsCancel(work)) return false;
   if (work.kind === 'sleep' || work.kind === 'waitFor' || work.hasUndo) return true;
   return work.firstId === 0 ? isStrict : work.firstId < cancelId;
 }
@@ -132,7 +132,7 @@ export function placeOf({ kind, afterEntries }: Pick<Step, 'kind' | 'afterEntrie
  * cancels its children, and a timer that has lost a race comes all the same.
  */
 export function isHalfwayEntry(step: Step): boolean | undefined {
-  return isAside(step) ? undefined : !step.isChecked;
+  return isCatchUp(step) ? undefined : !step.isChecked;
 }
 
 /** The position after the code has got the outcome of `step`. */

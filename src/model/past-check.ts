@@ -10,7 +10,7 @@
  *
  * The code's return is a request too, but it waits only for that step, and for the true patches after the latest outcome.
  *
- * What is *aside* is never held back, need not be asked for, and is no latest outcome: see `Step.is_aside`.
+ * What is *aside* is never held back, need not be asked for, and is no latest outcome: see `Step.is_catch_up`.
  */
 import { crc32 } from '../base/crc32.js';
 import { taskd } from '../net/wire/generated/messages.js';
@@ -34,8 +34,8 @@ export const patchPrefix = 'taskd.patched ';
 /** The name under which code that has returned, or restarts, asks whether it may end. It gets no entry. */
 export const returnName = 'taskd.return';
 
-export const isAside = ({ isAside, isStatus, repliesTo }: Step): boolean =>
-  !!(isAside || isStatus) || repliesTo != null;
+export const isCatchUp = ({ isCatchUp, isStatus, repliesTo }: Step): boolean =>
+  !!(isCatchUp || isStatus) || repliesTo != null;
 
 /** True if later code must ask for the name of this entry, if that is checked. */
 function isWork({ kind, insteadOf, isOwnCancel }: Step): boolean {

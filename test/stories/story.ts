@@ -195,7 +195,7 @@ export interface Script {
   /** A deploy doesn't change the code of a child. */
   readonly isChild?: true;
   /** The caller's cancel doesn't reach this child. */
-  readonly isSpared?: boolean;
+  readonly isUncancellable?: boolean;
 }
 
 /** The values of all fields with this name, at any depth. */

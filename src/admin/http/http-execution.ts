@@ -40,7 +40,7 @@ export interface StepStart {
   /** Only for a step inside the functions of others: their budgets. Such a step needs no permit. */
   readonly enclosing?: readonly string[] | undefined;
   readonly hasUndo?: boolean;
-  readonly isSpared?: boolean;
+  readonly isUncancellable?: boolean;
 }
 
 /** A try with an undo gets its mark instead of true. 'waiting': its budgets have no room yet. 'cancelled': it never begins. */
@@ -137,7 +137,7 @@ export class HttpExecution {
     const isNested = enclosing !== undefined;
     this.log.release();
     this.steps.asked(name);
-    if (this.steps.refuses('step', name, { hasUndo, isSpared: isNested || start.isSpared === true }))
+    if (this.steps.refuses('step', name, { hasUndo, isUncancellable: isNested || start.isUncancellable === true }))
       return 'cancelled';
     const isDenied = this.permits.isHeld || this.permits.hasDenied || this.#attempt.stopCause !== undefined;
     if (cost !== undefined && (isNested || !isDenied)) {

@@ -1,9 +1,9 @@
 /** Applies model/past-check.ts for an HTTP worker with "checksSteps". See worker-trail.ts for its trail. */
-import { isAside, PastCheck } from '../../model/past-check.js';
+import { isCatchUp, PastCheck } from '../../model/past-check.js';
 import type { JournalStart, Step } from '../../worker/steps/journal-link.js';
 
 /** What the journal has for a name. `place` is absent while it has no outcome. */
-export type StoredName = { readonly isAside: boolean; readonly place: number | undefined } | undefined;
+export type StoredName = { readonly isCatchUp: boolean; readonly place: number | undefined } | undefined;
 
 export class HttpPast {
   readonly #start: JournalStart;
@@ -33,7 +33,7 @@ export class HttpPast {
     let latest = -1;
     for (const name of trail) {
       const entry = stored(name);
-      const counts = !(entry?.isAside ?? aside.has(name));
+      const counts = !(entry?.isCatchUp ?? aside.has(name));
       if (!asked.has(name)) check.asked(name, counts && entry === undefined, latest);
       else if (counts) latest = Math.max(latest, entry?.place ?? Number.POSITIVE_INFINITY);
       asked.add(name);
@@ -47,7 +47,7 @@ export class HttpPast {
   }
 
   storing(step: Step): void {
-    if (!isAside(step)) this.#list.storing(step);
+    if (!isCatchUp(step)) this.#list.storing(step);
   }
 
   /** See `PastCheck.leftUnderWay`. */

@@ -14,7 +14,7 @@ import {
   type Redo,
   toRedo,
 } from '../../model/flow-rules.js';
-import { isAside, type PastCheck } from '../../model/past-check.js';
+import { isCatchUp, type PastCheck } from '../../model/past-check.js';
 import { replayRulesConversations } from '../../model/replay-rules.js';
 import { beginsWait, isMarkEntry, ownCancel } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -198,7 +198,7 @@ export class HttpSteps {
     const { state, kind, hasUndo = false } = this.#get(name).step;
     const entries = this.#byName.get(name)!;
     const { id: firstId, step: first } = entries[0]!;
-    const work = { kind, hasUndo, firstId, isCancellable: !first!.isSpared && first!.undoes == null };
+    const work = { kind, hasUndo, firstId, isCancellable: !first!.isUncancellable && first!.undoes == null };
     if (state !== 'waiting' || !cancelRefuses(work, this.#cancelId, false)) return;
     // A step whose next try is due has no wait to close.
     await this.#store({ ...cancelled, name, closes: entries.at(-1)!.id || null });
@@ -244,17 +244,21 @@ export class HttpSteps {
   }
 
   /** Like `isRefused`, for a request of the code. */
-  refuses(kind: 'step' | 'call', name: string, manner: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
+  refuses(kind: 'step' | 'call', name: string, manner: Pick<Step, 'hasUndo' | 'isUncancellable'>): boolean {
     const isRefused = this.isRefused(kind, name, manner);
     if (isRefused && !manner.hasUndo) this.#firstRefused ??= name;
     return isRefused;
   }
 
   /** True if the run's cancel keeps this step or call from beginning. */
-  isRefused(kind: 'step' | 'call', name: string, { hasUndo, isSpared }: Pick<Step, 'hasUndo' | 'isSpared'>): boolean {
+  isRefused(
+    kind: 'step' | 'call',
+    name: string,
+    { hasUndo, isUncancellable }: Pick<Step, 'hasUndo' | 'isUncancellable'>,
+  ): boolean {
     if (!this.#start.isCancelled) return false;
     const isUndo = this.#marks.undoneBy(name) !== undefined;
-    const work = { kind, firstId: 0, hasUndo: hasUndo === true && !isUndo, isCancellable: !isSpared && !isUndo };
+    const work = { kind, firstId: 0, hasUndo: hasUndo === true && !isUndo, isCancellable: !isUncancellable && !isUndo };
     return cancelRefuses(work, this.#cancelId, isStrict(this.#start));
   }
 
@@ -318,9 +322,9 @@ export class HttpSteps {
   check(trail: readonly string[], catchUp: readonly string[]): Promise<PastCheck['comparison']> {
     const stored = (name: string): StoredName => {
       const entries = this.#byName.get(name);
-      if (entries === undefined) return this.#hasEntry(name) ? { isAside: false, place: undefined } : undefined;
+      if (entries === undefined) return this.#hasEntry(name) ? { isCatchUp: false, place: undefined } : undefined;
       return {
-        isAside: isAside(entries[0]!.step!),
+        isCatchUp: isCatchUp(entries[0]!.step!),
         place: placeOf(entries.at(-1)!.step!, this.#places.get(name)!.last),
       };
     };
@@ -502,14 +506,14 @@ export class HttpSteps {
       const name = patchName(patch);
       for (const each of [...reached, name]) if (this.#byName.has(each)) this.#reached.add(each);
       if (!this.#byName.has(name)) {
-        const isAside = this.#hasPassed(trail);
-        const value = Buffer.from(String(!isAside));
+        const isCatchUp = this.#hasPassed(trail);
+        const value = Buffer.from(String(!isCatchUp));
         const step = {
           kind: StepKind.STEP_KIND_RESULT,
           name,
           value,
           ...(trail && { inOrder: true }),
-          ...(isAside && { isAside }),
+          ...(isCatchUp && { isCatchUp }),
         };
         this.#past?.storing(step);
         await this.#store(step);
@@ -555,7 +559,7 @@ export class HttpSteps {
     const [first, last] = [entries[0]!.step!, entries.at(-1)!.step!];
     const index = this.#places.get(name)!.last;
     const order = { index, place: this.#sharedPlaces.get(index) ?? placeOf(last, index) };
-    const checks = first.isAside ? ({ isAside: true } as const) : first.isChecked && ({ isChecked: true } as const);
+    const checks = first.isCatchUp ? ({ isAside: true } as const) : first.isChecked && ({ isChecked: true } as const);
     const mustFit =
       last.kind === StepKind.STEP_KIND_SIGNAL && this.#past && entries[0]!.id >= (this.#start.checkedFrom ?? 0);
     const flags = {

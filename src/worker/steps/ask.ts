@@ -69,7 +69,7 @@ export class Ask {
   declare isNote?: true;
   declare isTime?: true;
   /** It has `catchUp`, or is a note. See model/past-check.ts. */
-  declare isAside?: true;
+  declare isCatchUp?: true;
   /** Only for a call of a task: the classes that the task lists. */
   declare classes?: Classes | undefined;
   /** Only for a step or a call that declares an undo. */

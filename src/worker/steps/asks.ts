@@ -97,7 +97,7 @@ export class Asks implements AskOwner {
       if (typeof ask.signals !== 'object') checkStepName(name, `the name of a ${kind}`);
       this.#checkAllowed(kind, name);
       this.#prepare(ask, given, options as StepOptions | undefined);
-      if (catchUpOf(kind, ask.name, given, options) ?? this.#shared.attempt.flow.defaults.catchUp) ask.isAside = true;
+      if (catchUpOf(kind, ask.name, given, options) ?? this.#shared.attempt.flow.defaults.catchUp) ask.isCatchUp = true;
       if (ask.find === undefined) checkUnusedName(this.#names, ask.name);
       this.#accept(ask);
     } catch (error) {
@@ -117,7 +117,7 @@ export class Asks implements AskOwner {
       ask.find = () => core.numbered.time(isPrompt ? core.latest : -1);
       ask.isCancellable = false;
       ask.isTime = true;
-      if (attempt.flow.defaults.catchUp) ask.isAside = true;
+      if (attempt.flow.defaults.catchUp) ask.isCatchUp = true;
       ask.begin = () => ({ kind: StepKind.STEP_KIND_RESULT, name: ask.name });
       this.#accept(ask);
     } catch (error) {
@@ -174,7 +174,7 @@ export class Asks implements AskOwner {
         const { isPrompt } = core;
         ask.find = () => (step.name = core.numbered.status(core.latest, step.value!, isPrompt));
       }
-      ask.isNote = ask.isAside = true;
+      ask.isNote = ask.isCatchUp = true;
       // The cancel goes to the next step or wait instead, so that a sender gets its reply.
       ask.isCancellable = false;
       this.#accept(ask);
@@ -330,7 +330,7 @@ export class Asks implements AskOwner {
     } else if (kind === 'call') {
       const step = callStep(name, given as ChildRun, options, clock, attempt.format);
       const [parent, { traceparent }] = [spans?.active, given as ChildRun];
-      ask.isCancellable = !step.isSpared;
+      ask.isCancellable = !step.isUncancellable;
       // Like `cancellable`, the undo also counts where a step has it.
       this.#declareUndo(ask, { ...options, ...(given as ChildRun) });
       ask.begin = () => this.#opening(ask, step, parent, traceparent);

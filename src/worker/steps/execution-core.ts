@@ -29,7 +29,7 @@ import {
   firstLine,
   hasPassed,
   isHalfwayEntry,
-  isSpared,
+  outlastsCancel,
   isStrict,
   type OpenWork,
   placeOf,
@@ -37,7 +37,7 @@ import {
   repeats,
   toRedo,
 } from '../../model/flow-rules.js';
-import { isAside, PastCheck, returnName } from '../../model/past-check.js';
+import { isCatchUp, PastCheck, returnName } from '../../model/past-check.js';
 import { replayRulesConversations } from '../../model/replay-rules.js';
 import { beginsWait, lateTryEnd, openingKinds, ownCancel } from '../../model/step-kinds.js';
 import { childCancelled } from '../../model/steps.js';
@@ -71,7 +71,7 @@ export interface Manner {
   readonly isCancellable: boolean;
   readonly uses?: unknown;
   readonly undo?: unknown;
-  readonly isAside?: true;
+  readonly isCatchUp?: true;
   /** The code doesn't get its value back. */
   readonly isNote?: true;
 }
@@ -110,7 +110,7 @@ function canBegin({ state, payment, awaitsLateTry, cancelFields }: Slot<unknown>
 }
 
 function isCancellable({ kind, wait, ask }: Slot<Manner>): boolean {
-  return kind === 'call' && wait !== undefined ? !wait.step.isSpared : ask!.isCancellable;
+  return kind === 'call' && wait !== undefined ? !wait.step.isUncancellable : ask!.isCancellable;
 }
 
 function workOf(slot: Slot<Manner>): OpenWork {
@@ -345,7 +345,7 @@ export class ExecutionCore<A extends Manner> {
     if (slot.state === 'new') {
       const value = Buffer.from(String(!hasPassed(this.#start, this.#position, this.#slots.values(), this.isPrompt)));
       slot.state = 'done';
-      slot.isAside = value.toString() === 'false';
+      slot.isCatchUp = value.toString() === 'false';
       slot.outcome = { kind: StepKind.STEP_KIND_RESULT, name, value };
       this.#caught.push(slot.outcome);
     }
@@ -361,13 +361,13 @@ export class ExecutionCore<A extends Manner> {
     slot.ask = ask;
     slot.pays = ask.uses !== undefined;
     slot.hasUndo = ask.undo !== undefined;
-    if (slot.firstId === 0) slot.isAside = ask.isAside === true;
-    this.#past.asked(name, this.pastCheck !== undefined && slot.firstId === 0 && !slot.isAside, this.latest);
+    if (slot.firstId === 0) slot.isCatchUp = ask.isCatchUp === true;
+    this.#past.asked(name, this.pastCheck !== undefined && slot.firstId === 0 && !slot.isCatchUp, this.latest);
     // A request after the processor's end is no reaction to its error, so a replay may still redo the step that has failed.
     slot.askNumber = this.cancelMode === 'closing' ? this.#asks : ++this.#asks;
     if (slot.state === 'done') return slot;
     this.#pending.add(slot);
-    if (this.#start.isCancelled ? isSpared(workOf(slot)) : !isCancellable(slot)) this.#spared.add(slot);
+    if (this.#start.isCancelled ? outlastsCancel(workOf(slot)) : !isCancellable(slot)) this.#spared.add(slot);
     this.#toBegin.push(slot);
     return slot;
   }
@@ -411,8 +411,8 @@ export class ExecutionCore<A extends Manner> {
   }
 
   #queue(slot: Slot<A>, step: Step): void {
-    if (!slot.isAside) this.pastCheck?.storing(step);
-    else if (!isAside(step)) step.isAside = true;
+    if (!slot.isCatchUp) this.pastCheck?.storing(step);
+    else if (!isCatchUp(step)) step.isCatchUp = true;
     this.#outbox.push(step);
   }
 
@@ -745,7 +745,7 @@ export class ExecutionCore<A extends Manner> {
     slot.asksBefore = this.#asks;
     // No execution can have gone on from a signal before its entry existed, although it may overtake a timer.
     this.#position = advanced(this.#start, this.#position, slot, slot.signalIndex ?? slot.dueMs);
-    if (!slot.isAside) this.latest = Math.max(this.latest, slot.dueMs);
+    if (!slot.isCatchUp) this.latest = Math.max(this.latest, slot.dueMs);
     this.#lastHanded = slot;
     this.#highestPlace = Math.max(this.#highestPlace, slot.dueMs);
     this.#hasAwaitedSinceHand = false;
@@ -832,7 +832,7 @@ export class ExecutionCore<A extends Manner> {
     if (slot === undefined) return;
     if (step.closes) this.#byWait.delete(step.closes);
     slot.wait = undefined;
-    if (slot.firstId === 0) slot.isAside = isAside(step);
+    if (slot.firstId === 0) slot.isCatchUp = isCatchUp(step);
     slot.firstId ||= id;
     slot.appendMs = entry.appendMs;
     slot.firstIndex = Math.min(slot.firstIndex, this.known);
@@ -847,7 +847,7 @@ export class ExecutionCore<A extends Manner> {
       slot.state = 'open';
       // Without the child's arguments, which may be large.
       const { delayMs = null, untilMs = null } = step;
-      slot.wait = { id, step: { delayMs, untilMs, isSpared: step.isSpared ?? null } };
+      slot.wait = { id, step: { delayMs, untilMs, isUncancellable: step.isUncancellable ?? null } };
       this.#byWait.set(id, slot);
       if (slot.kind === 'waitFor') slot.opening = step;
       this.#hasTimers ||= slot.kind !== 'step' && (delayMs ?? untilMs) !== null;

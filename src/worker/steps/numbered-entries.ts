@@ -52,7 +52,13 @@ export class NumberedEntries {
 
   #readWait(step: Step, name: string, index: number): void {
     const signals = step.signalNames?.length ? step.signalNames : [step.signalName || name];
-    const wait = { name, signals, about: step.about ?? '', index, isFoundBySignal: !!(step.isChecked || step.isAside) };
+    const wait = {
+      name,
+      signals,
+      about: step.about ?? '',
+      index,
+      isFoundBySignal: !!(step.isChecked || step.isCatchUp),
+    };
     this.#waits.set(name, wait);
     for (const address of signals.map((signal) => addressOf(signal, wait.about))) {
       if (this.#bySignal.get(address)?.waits.push(wait) === undefined)

@@ -14,7 +14,7 @@ export class Slot<A> implements Due {
   payment: 'asked' | 'waiting' | 'paid' | 'withdrawn' | undefined;
   hasUndo = false;
   /** As its first entry says, or else its request. */
-  isAside = false;
+  isCatchUp = false;
   /** The mark of a step's next try. 'removing': its UNMARK is being stored. */
   mark: 'storing' | 'stored' | 'removing' | undefined;
   /** Undefined until the processor asks for this name. */

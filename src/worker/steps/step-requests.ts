@@ -262,6 +262,13 @@ export function callStep(
   if ((run.overlap as string) === 'skip') throw invalid(`call "${name}" has overlap 'skip': ${ownChild}`);
   if (app !== undefined) checkName(app, `the app of call "${name}"`);
   const child = runSubmit(0, submission, clock, format);
-  const isSpared = cancellable === false || null;
-  return { kind: StepKind.STEP_KIND_CALL, name, app: app ?? '', child, isSpared, ...(keep && { keepsWork: true }) };
+  const isUncancellable = cancellable === false || null;
+  return {
+    kind: StepKind.STEP_KIND_CALL,
+    name,
+    app: app ?? '',
+    child,
+    isUncancellable,
+    ...(keep && { keepsWork: true }),
+  };
 }

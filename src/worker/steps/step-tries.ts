@@ -164,7 +164,7 @@ export class StepTries {
       // The controller may belong to the next try by now.
       if (begun.timeout !== undefined) return (begun.signal ??= AbortSignal.abort(begun.timeout));
       ask.controller ??= new AbortController();
-      if (this.abortReason !== undefined && !this.#isSpared(ask)) abortAndWatch(ask.controller, this.abortReason);
+      if (this.abortReason !== undefined && !this.#outlastsStop(ask)) abortAndWatch(ask.controller, this.abortReason);
       else if (ask.cancelReason !== undefined) abortAndWatch(ask.controller, ask.cancelReason);
       return (begun.signal = ask.controller.signal);
     };
@@ -218,7 +218,7 @@ export class StepTries {
       this.#core.throttled(slot);
       return;
     }
-    const isStopped = this.#core.isStopped && !this.#isSpared(ask);
+    const isStopped = this.#core.isStopped && !this.#outlastsStop(ask);
     // The execution that compensates ends the step, with the cancel and this error.
     if (isStopped && this.#core.isCancelling) {
       this.#core.store(slot, retryEntry({ delayMs: 0 }));
@@ -262,10 +262,10 @@ export class StepTries {
   abort(reason: Error): void {
     this.abortReason ??= reason;
     for (const { ask } of [...this.#core.executing])
-      if (ask!.controller !== undefined && !this.#isSpared(ask!)) abortAndWatch(ask!.controller, this.abortReason);
+      if (ask!.controller !== undefined && !this.#outlastsStop(ask!)) abortAndWatch(ask!.controller, this.abortReason);
   }
 
-  #isSpared(ask: Ask): boolean {
+  #outlastsStop(ask: Ask): boolean {
     return this.#core.isCancelling && !ask.isCancellable;
   }
 }

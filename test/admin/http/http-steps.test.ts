@@ -147,7 +147,7 @@ t.test('an execution ends what an interrupted one has left open from before the 
     { kind: STEP_KIND_CALL, name: 'first' },
     { kind: STEP_KIND_CALL, name: 'second' },
     { kind: STEP_KIND_RETRY, name: 'pay', delayMs: 5 },
-    { kind: STEP_KIND_CALL, name: 'spared', isSpared: true },
+    { kind: STEP_KIND_CALL, name: 'spared', isUncancellable: true },
     cancel('first', 1),
     { kind: STEP_KIND_CALL, name: 'refund' },
   ];

@@ -123,7 +123,7 @@ class Flow {
     if ('status' in op) return context.setStatus(op.bytes === undefined ? op.status : 'x'.repeat(op.bytes));
     if ('restart' in op) return context.restart({ ...this.#script, code: op.restart });
     if ('call' in op) {
-      const script = { ...this.#script, code: op.child, isChild: true, isSpared: op.cancellable === false };
+      const script = { ...this.#script, code: op.child, isChild: true, isUncancellable: op.cancellable === false };
       const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
       const options = { retry, ...spared, ...this.#undoOf(op.call, op.undo), ...(op.app && { app: op.app }) };
       return context.call(op.call, { processor: 'flow', arguments: script, keep: op.keepsWork, ...options });
@@ -189,7 +189,7 @@ class Flow {
       await poll(() => this.#notes.count('happened', index) > 0);
       // Only a cancel with force reaches an undo.
       const isReached = 'cancel' in event && (event.force === true || !op.step.startsWith('undo '));
-      if (isReached && !this.#script.isSpared) await poll(() => peekReason(this.#context.signal) !== undefined);
+      if (isReached && !this.#script.isUncancellable) await poll(() => peekReason(this.#context.signal) !== undefined);
       if (op.returnsEarly && info.signal.aborted) return 'half';
     }
     if (op.hangs) await poll(() => info.signal.aborted);

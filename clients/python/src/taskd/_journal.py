@@ -239,7 +239,7 @@ class Journal:
             # What has an undo never begins after a cancel. A call that has begun may go on.
             if self._lease.run.get("isCancelled") and (kind == "step" or name not in self.turns.stored):
                 cancellable = True
-        return Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo, is_aside=catch_up or is_nested)
+        return Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo, is_catch_up=catch_up or is_nested)
 
     def _check_undo(self, name: str, undo: Undo) -> None:
         if self._is_in_step():
@@ -512,7 +512,7 @@ class Journal:
             with self.turns.paused():
                 await self._commit()
                 self._patches[name] = (await self._post("patches", body))["patched"]
-        self._asked(entry, is_aside=True)
+        self._asked(entry, is_catch_up=True)
         return self._patches[name]
 
     @property
@@ -528,7 +528,7 @@ class Journal:
         """The processor has returned, but `may_lack_patch`. Returns if the server finds that it fits the run."""
         assert self._past
         ask = Ask("end", RETURN, True, False, {})
-        self._asked(RETURN, is_aside=False)
+        self._asked(RETURN, is_catch_up=False)
         self.turns.enter(ask, RETURN)
         try:
             await self._past.passed(ask)
@@ -747,7 +747,7 @@ class Journal:
         self._check(name)
         entry = entry_name(name, number := self._numbers.get((kind, name), 1))
         stored = self.turns.stored.get(entry, {})
-        self._asked(entry, is_aside=ask.is_aside)
+        self._asked(entry, is_catch_up=ask.is_catch_up)
         self._has_branched |= len(self.branches.tasks) > 1
         self._threads.add(calling_thread.get())
         self._spared_count += not ask.is_cancellable
@@ -780,9 +780,9 @@ class Journal:
         await self._let_threads_repeat(stored)
         return stored
 
-    def _asked(self, entry: str, *, is_aside: bool) -> None:
+    def _asked(self, entry: str, *, is_catch_up: bool) -> None:
         self._trail[entry, False] = None
-        if is_aside:
+        if is_catch_up:
             self._aside.add(entry)
         if self._past:
             self._past.asked(entry)
@@ -845,7 +845,7 @@ class Journal:
         return {"catchUp": True} if entry in self._aside else {}
 
     def _noted(self, note: Note) -> Coroutine[Any, Any, None]:
-        self._asked(note.entry, is_aside=True)
+        self._asked(note.entry, is_catch_up=True)
         return self._await_note(note)
 
     async def _await_note(self, note: Note) -> None:

@@ -35,7 +35,7 @@ class Past:
             self._release()
 
     def may_hold(self, ask: Ask) -> bool:
-        return bool(self._unasked) and not ask.is_aside and ask.entry not in self._turns.stored
+        return bool(self._unasked) and not ask.is_catch_up and ask.entry not in self._turns.stored
 
     async def passed(self, ask: Ask) -> None:
         """Returns when the ask may begin. The run may leave its worker meanwhile."""

@@ -54,7 +54,7 @@ class Ask:
     """It is the undo of another step."""
     marked_key: str | None = None
     """The idempotency key of the try that the server has marked."""
-    is_aside: bool = False
+    is_catch_up: bool = False
     """It may begin in the run's past: it has `catch_up`, or is nested, a status or a reply."""
     is_throttled: bool = False
     entry: str = ""

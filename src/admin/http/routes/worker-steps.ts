@@ -309,7 +309,7 @@ async function addOne(call: StepCall, request: StepRequest): Promise<StoredStepJ
   return storedStepJson(await withExecution(call, (execution) => execution.add(kind, step, number)));
 }
 
-const aside = (catchUp: boolean | undefined): Pick<Step, 'isAside'> => (catchUp ? { isAside: true } : {});
+const catchUpField = (catchUp: boolean | undefined): Pick<Step, 'isCatchUp'> => (catchUp ? { isCatchUp: true } : {});
 
 /** The step has the name in the call's body, unless it has its own. */
 function add(
@@ -319,7 +319,7 @@ function add(
 ): Promise<StoredStepJson> {
   return addOne(call, {
     kind,
-    step: { ...step, name: step.name ?? call.body.name!, ...aside(call.body.catchUp) },
+    step: { ...step, name: step.name ?? call.body.name!, ...catchUpField(call.body.catchUp) },
     number: 1,
   });
 }
@@ -345,7 +345,11 @@ const groupedSleep = namedObject('GroupedSleep', sleepFields);
 function sleepRequest({ name, delayMs, until, catchUp }: z.infer<typeof groupedSleep>): StepRequest {
   if ((delayMs === undefined) === (until === undefined)) throw invalidBody('send either delayMs or until');
   const times = definedFields({ delayMs, untilMs: untilMsOf(until) });
-  return { kind: 'sleep', step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times, ...aside(catchUp) }, number: 1 };
+  return {
+    kind: 'sleep',
+    step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times, ...catchUpField(catchUp) },
+    number: 1,
+  };
 }
 
 const waitIdentity = {
@@ -398,7 +402,11 @@ function waitRequest({
   const problem = about === undefined ? '' : signalAboutProblem(about);
   if (problem !== '') throw invalidBody(problem);
   const fields = definedFields({ about, beforeEntry, delayMs, untilMs: untilMsOf(until) });
-  return { kind: 'waitFor', step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...fields, ...aside(catchUp) }, number };
+  return {
+    kind: 'waitFor',
+    step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...fields, ...catchUpField(catchUp) },
+    number,
+  };
 }
 
 const errorText = (error: string): string =>
@@ -456,7 +464,7 @@ export const workerStepRoutes: readonly Route[] = [
       if (uses.length === 0 && !hasUndo && enclosing !== undefined)
         throw invalidBody('enclosing needs uses or hasUndo');
       const cost = uses.length === 0 ? undefined : { uses, gone: call.gone };
-      const start = { cost, enclosing, ...(hasUndo && { hasUndo }), ...(!cancellable && { isSpared: true }) };
+      const start = { cost, enclosing, ...(hasUndo && { hasUndo }), ...(!cancellable && { isUncancellable: true }) };
       const answer = await withExecution(call, (execution) => execution.announce(name, start));
       if (answer === 'waiting') return { mayBegin: false, isWaiting: true };
       if (answer === 'cancelled') return { mayBegin: false, isCancelled: true };
@@ -723,7 +731,7 @@ export const workerStepRoutes: readonly Route[] = [
     handle: async (call) => {
       const { kind, name, isUnknown, isLate, catchUp } = call.body;
       if (kind !== 'waitFor' && name === undefined) throw invalidBody('send the name');
-      const fields = { name: name!, ...definedFields({ isUnknown, isLate }), ...aside(catchUp) };
+      const fields = { name: name!, ...definedFields({ isUnknown, isLate }), ...catchUpField(catchUp) };
       const { step, number } = kind === 'waitFor' ? waitRequest(call.body) : { step: fields, number: 1 };
       const request = marked(call, { kind, step: { ...step, insteadOf: openingKinds[kind] }, number });
       return storedStepJson(await withExecution(call, (execution) => execution.cancel(request)));
@@ -758,7 +766,7 @@ export const workerStepRoutes: readonly Route[] = [
         kind: StepKind.STEP_KIND_CALL,
         child,
         ...definedFields({ app }),
-        ...(!call.body.cancellable && { isSpared: true }),
+        ...(!call.body.cancellable && { isUncancellable: true }),
         ...(call.body.hasUndo && { hasUndo: true }),
         ...(call.body.keep && { keepsWork: true }),
       });

@@ -43,7 +43,7 @@ const inServices = { testedIn: 'admin/http/worker-services' };
 const inPaging = { testedIn: 'admin/paging' };
 const inCopies = { testedIn: 'admin/http/open-runs' };
 const copyRows = { entries: inCopies, idempotencyBase: inCopies, trail: inCopies };
-const catchUp = { value: true, at: 'isAside' };
+const catchUp = { value: true, at: 'isCatchUp' };
 const inUndo = { testedIn: 'admin/http/worker-undo' };
 const inMailbox = { testedIn: 'admin/http/worker-mailbox' };
 
@@ -344,10 +344,10 @@ export const workerOperations: readonly Operation[] = [
       ...stepRows,
       name: { value: 'charge', at: `${step.at}.name` },
       inOrder: { value: true, at: `${step.at}.inOrder` },
-      cancellable: { value: false, at: `${step.at}.isSpared`, as: true },
+      cancellable: { value: false, at: `${step.at}.isUncancellable`, as: true },
       hasUndo: inUndo,
       keep: { value: true, at: `${step.at}.keepsWork` },
-      catchUp: { ...catchUp, at: `${step.at}.isAside` },
+      catchUp: { ...catchUp, at: `${step.at}.isCatchUp` },
       ...within('run', { ...except(runSettings, 'idempotencyKey', 'idempotencyMs'), ...origins }),
       'run.app': { value: '{app}', at: `${step.at}.app` },
     },

@@ -440,7 +440,7 @@ export function waitOf(step: taskd.Step, id: number, appendMs: number, rules: nu
     dueMs: isDelay ? appendMs + delayMs : ((isTimed ? untilMs : null) ?? -1),
     sinceMs: isDelay ? appendMs : 0,
   };
-  if (step.isSpared && rules >= replayRulesTogether) wait.isSpared = true;
+  if (step.isUncancellable && rules >= replayRulesTogether) wait.isUncancellable = true;
   if (step.keepsWork && rules >= replayRulesStopping) wait.keepsWork = true;
   if (step.about && rules >= replayRulesConversations) wait.about = step.about;
   const isList = kind === StepKind.STEP_KIND_WAIT && names.length > 0 && rules >= replayRulesMailbox;

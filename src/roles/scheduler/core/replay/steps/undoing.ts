@@ -27,7 +27,7 @@ export const openCalls = ({ waits }: ReadonlyJournal): Readonly<Wait>[] =>
 
 export function newUndoing(journal: ReadonlyJournal, cause: UndoCause, since: number): Undoing {
   const { state, error, errorCopy = '', endsAttempt = false } = cause;
-  const calls = openCalls(journal).flatMap(({ name, isSpared }) => (isSpared ? [] : name));
+  const calls = openCalls(journal).flatMap(({ name, isUncancellable }) => (isUncancellable ? [] : name));
   const progress = { cancelled: [], hasWorked: false, undoError: '', failures: 0 };
   return { state, error, errorCopy, endsAttempt, since, calls, ...progress };
 }

@@ -27,13 +27,13 @@ export class WindDownMachine {
 
   /**
    * Call this before the journal's open calls are cancelled, while its run still has its keys. Returns these calls. Until
-   * the run has ended, its spared calls are not among them.
+   * the run has ended, its calls that are not cancellable are not among them.
    */
   beginOpen(journal: ReadonlyJournal | undefined): Call[] {
     if (journal?.waits === undefined) return [];
     const { runs, calls } = this.#state;
     const waits = [...journal.waits.values()].filter(
-      ({ isSpared }) => !isSpared || !runs.isLive(runs.find(journal.run)),
+      ({ isUncancellable }) => !isUncancellable || !runs.isLive(runs.find(journal.run)),
     );
     const open = waits.flatMap(({ id }) => calls.open.get(id) ?? []);
     this.begin(open);

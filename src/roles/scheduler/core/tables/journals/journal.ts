@@ -44,8 +44,8 @@ export interface Wait {
   dueMs: number;
   /** For a wait with a delay: the append time at which it began. 0 for a wait until a time. */
   readonly sinceMs: number;
-  /** See `Step.is_spared`. */
-  isSpared?: true;
+  /** See `Step.is_uncancellable`. */
+  isUncancellable?: true;
   /** See `Step.keeps_work`. */
   keepsWork?: true;
   /** See `Step.signal_names`. `name` then only describes them. */

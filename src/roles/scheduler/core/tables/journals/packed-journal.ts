@@ -209,7 +209,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     name,
     dueMs,
     sinceMs,
-    isSpared = null,
+    isUncancellable = null,
     keepsWork = null,
     names,
     about = null,
@@ -220,7 +220,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
       name,
       dueMs: dueMs < 0 ? null : dueMs,
       sinceMs,
-      isSpared,
+      isUncancellable,
       keepsWork,
       about,
       names: names ? [...names] : null,
@@ -308,13 +308,13 @@ export function decodeJournal(bytes: Uint8Array): Journal {
     name,
     dueMs,
     sinceMs,
-    isSpared,
+    isUncancellable,
     keepsWork,
     names,
     about,
   } of saved.waits as taskd.SavedWait[]) {
     const wait: Wait = { id, kind, name, dueMs: dueMs ?? -1, sinceMs };
-    if (isSpared) wait.isSpared = true;
+    if (isUncancellable) wait.isUncancellable = true;
     if (keepsWork) wait.keepsWork = true;
     if (names.length > 0) wait.names = names;
     if (about !== '') wait.about = about;
