@@ -165,6 +165,17 @@ def declaration(found, public_module):
     return details | where | {"links": {text: id_of(each) for text, each in used.items()}}, used.values()
 
 
+def drop_copied_docs(declarations):
+    """A method of a class such as `AsyncClient` keeps its docstring only if that differs from its sync twin's."""
+    by_name = {each["name"]: each for each in declarations}
+    for name, each in by_name.items():
+        if name.startswith("Async") and (twin := by_name.get(name.removeprefix("Async"))):
+            docs = {member["name"]: member["doc"] for member in twin["members"]}
+            for member in each["members"]:
+                if "signatures" in member and member["doc"].replace("`Async", "`") == docs.get(member["name"]):
+                    member["doc"] = ""
+
+
 def has_section(found):
     """False for an alias that stands for the class of another package."""
     value = getattr(node_of(found), "value", None)
@@ -172,7 +183,8 @@ def has_section(found):
 
 
 def id_of(found):
-    return f"{found[0].name}.{found[1]}"
+    """A class and its `async` twin count as defined by their package, so their ids differ only in `Async`."""
+    return f"{re.sub(r'\.a?sync_\w+$', '', found[0].name)}.{found[1]}"
 
 
 modules = {each.name: each for each in map(Module, sorted(folder.rglob("*.py")))}
@@ -188,5 +200,6 @@ for found, public_module in queue:
         declarations[found], used = declaration(found, public_module)
         queue += [(each, public_module) for each in used]
 
+drop_copied_docs(declarations.values())
 docs = {each.name: ast.get_docstring(each.tree) or "" for each in public}
 json.dump({"modules": docs, "declarations": list(declarations.values())}, sys.stdout)

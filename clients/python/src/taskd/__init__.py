@@ -21,7 +21,7 @@ from ._answers import (
 )
 from ._batch import Batch
 from ._client import AsyncClient, Client
-from ._context import AsyncContext, Context
+from ._context import AsyncContext, AsyncMessage, Context, Message
 from ._errors import (
     AskRejected,
     AttemptStopped,
@@ -46,7 +46,6 @@ from ._errors import (
 )
 from ._events import Attempt, current_run
 from ._many_runs import BulkCount
-from ._messages import AsyncMessage, Message
 from ._middleware import Middleware
 from ._model import RunKey
 from ._pool.processes import ProcessPool

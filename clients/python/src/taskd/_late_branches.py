@@ -7,13 +7,13 @@ import gc
 import weakref
 from collections.abc import Callable
 
-from ._context import _BaseContext
+from ._context.base import BaseContext
 from ._lease import Lease
 
-_suspended: weakref.WeakValueDictionary[str, _BaseContext] = weakref.WeakValueDictionary()
+_suspended: weakref.WeakValueDictionary[str, BaseContext] = weakref.WeakValueDictionary()
 
 
-def note_suspended(context: _BaseContext) -> None:
+def note_suspended(context: BaseContext) -> None:
     _suspended[context.raw["idempotencyBase"]] = context
 
 

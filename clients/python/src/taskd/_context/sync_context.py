@@ -1,0 +1,220 @@
+# Don't edit this file: "clients/python/write_sync.py" generates it from async_context.py.
+"""The methods of a context that wait: steps, sleeps, waits, calls and output."""
+
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from functools import partial
+from typing import Any, Unpack, overload
+
+from .._errors import InvalidRequest
+from .._model import Duration
+from .._processor import Processor
+from .._retry import Retry
+from .._times import time_of
+from .._undo import UndoFunction
+from .drivers import Driver
+from .fields import CallOptions, checked_keep, sleep_fields, wait_fields
+from .sync_message import Message
+
+
+class Context(Driver):
+    """What a processor gets as its first argument.
+
+    Nothing can stop the thread of a plain function, so call `check` during long work there.
+    """
+
+    _before_step: Callable[[str], None] | None = None
+    """Called with the name of each step that is not stored yet, in the thread or task that calls the step."""
+
+    def emit(self, value: object, *, step: str | None = None) -> None:
+        """Adds a value to the run's output, which `Client.watch` yields. Waits only while the buffer is full.
+
+        The value is stored before the run's next step, wait or end. Past 64 KiB for a value, or 16 MiB since the
+        last restart, raises `InvalidRequest`. Outside steps, it also does `check`.
+
+        To emit for a step from another thread, a callback or a queue's consumer, give the step's name as `step`.
+        """
+        one = self._journal.emitted(value, step)
+        if not self._journal.output.offer(one):
+            self._add_output(one)
+
+    def used(self, totals: Mapping[str, int], *, step: str | None = None) -> None:
+        """Corrects the costs that were paid to rate budgets: `totals` is the real use. Returns when that is stored.
+
+        Inside a step, it corrects the try's payment to each budget in the step's `uses`, and the attempt's payment to
+        any other budget. In a batch, the processor's call counts as the try. Naming a budget that was not paid raises
+        `InvalidRequest`.
+
+        Give `step` as for `emit`.
+        """
+        self._on_loop(self._correction(totals, step))
+
+    def step(
+        self,
+        name: str,
+        work: Callable[[str], object],
+        *,
+        retry: Retry | None = None,
+        timeout: Duration | None = None,
+        undo: UndoFunction | None = None,
+        undo_retry: Retry | None = None,
+        uses: Mapping[str, int] | None = None,
+        cancellable: bool = True,
+        catch_up: bool | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Calls `work(idempotency_key)` and stores the result, or returns the result that is already stored.
+
+        The result is converted to the type `returns`, or else to the return type of `work`.
+
+        Raises `StepFailed` after `NonRetryable`, or after the last try of `retry`, whose default is `step_retry`.
+        Without retries, other errors propagate. They are stored if the processor goes on to another step or wait.
+        After a cancel, it raises `Cancelled` and doesn't begin, unless it has `cancellable=False`.
+
+        If the run ends without success, `undo(result)` or `undo(result, idempotency_key)` is called for each step that
+        has succeeded, the last first. An undo may be `async`. Its retries follow `undo_retry`, or else those of the
+        step. With neither, it gets 14 tries. It is called after the processor has ended, so it can't use what a `with`
+        block there has opened.
+
+        After `timeout`, a try of the step or of its undo fails with `TimeoutError`. An `async` function is
+        cancelled. A plain one has a thread of its own, and keeps running until it calls `check`. While the function or
+        one of its `asyncio.to_thread` calls still runs, the next try and the run's end wait for up to 10 s, and the
+        undo for up to an hour. A try that takes longer is given up, and its outcome is unknown.
+
+        With `uses`, each try first pays these costs to their budgets. A long wait for that takes no slot.
+
+        With `catch_up=True`, the step also begins in a run that has already passed this place in the code, as after a
+        deploy that adds it. Otherwise such a run waits for code that fits it. The task sets the default.
+        """
+        if self._before_step is not None and name not in self._journal.turns.stored:
+            self._before_step(name)
+        step = self._step(
+            name,
+            work,
+            retry=retry,
+            timeout=timeout,
+            undo=undo,
+            undo_retry=undo_retry,
+            uses=uses,
+            cancellable=cancellable,
+            catch_up=catch_up,
+            returns=returns,
+        )
+        outcome = self._execute(step)
+        return step.typed(outcome)
+
+    def patched(self, name: str) -> bool:
+        """Returns False if the run has passed this place under older code. The answer is stored."""
+        return self._on_loop(self._journal.patched(name))
+
+    def sleep(self, name: str, duration: Duration | datetime, *, catch_up: bool | None = None) -> None:
+        """Sleeps for a duration or until a time, without a slot."""
+        self._on_loop(self._journal.wait("sleep", name, sleep_fields(duration), catch_up=self._catches_up(catch_up)))
+
+    @overload
+    def wait_for(
+        self,
+        name: str,
+        *,
+        about: str | None = None,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        catch_up: bool | None = None,
+        returns: Any = None,
+    ) -> Any: ...
+    @overload
+    def wait_for(
+        self,
+        name: Sequence[str],
+        *,
+        about: str | None = None,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        catch_up: bool | None = None,
+        returns: Any = None,
+    ) -> Message: ...
+    def wait_for(
+        self,
+        name: str | Sequence[str],
+        *,
+        about: str | None = None,
+        timeout: Duration | None = None,
+        until: datetime | None = None,
+        catch_up: bool | None = None,
+        returns: Any = None,
+    ) -> Any:
+        """Waits for the next signal with this name, without a slot. Returns its value, or raises `WaitTimeout`.
+
+        With a list, it takes the oldest signal that has one of these names, and returns the `Message`. Later
+        code may add names to a wait. With `until` instead of `timeout`, a wait still gets a signal that arrived before
+        that time, even if the time has passed.
+
+        It takes only signals that were sent with the same `about`, or with none if `about` is left out.
+
+        To reply to a single name, wait for a list with that name. Don't wait for a list inside a step.
+
+        Raises `InvalidRequest` if the task's `signals` lack a name. A signal that no worker can decode or convert is
+        set aside, and the wait goes on.
+        """
+        signals = self._signals_of(name)
+        stored = self._on_loop(
+            self._journal.receive(signals, wait_fields(about, timeout, until), catch_up=self._catches_up(catch_up))
+        )
+        try:
+            value = self._received(signals, stored, returns)
+        except InvalidRequest as refusal:
+            self._on_loop(self._journal.refuse(stored, refusal))
+            raise
+        if isinstance(signals, str):
+            return value
+        reply = partial(self._note, self._journal.reply, stored)
+        return Message(stored["signal"], value, _time(stored["sent"]), reply)
+
+    def now(self) -> datetime:
+        """Returns the server's time, or a test's. It is stored as a step, so each execution gets the same."""
+        return _time(self._on_loop(self._journal.now(catch_up=self._processor.catch_up)))
+
+    def set_status(self, status: object) -> None:
+        """Sets the run's `status`, which clients read without a worker. Returns when it is on disk.
+
+        It counts as a step. Above 64 KiB of JSON, it raises `InvalidRequest`. Don't call it inside a step.
+        """
+        return self._note(self._journal.status, status)
+
+    def call(
+        self,
+        name: str,
+        processor: str | Processor[..., Any],
+        arguments: Any = None,
+        *,
+        app: str | None = None,
+        undo: UndoFunction | None = None,
+        undo_retry: Retry | None = None,
+        keep: bool = False,
+        cancellable: bool = True,
+        catch_up: bool | None = None,
+        returns: Any = None,
+        **options: Unpack[CallOptions],
+    ) -> Any:
+        """Submits a child once, and waits for it without a slot. Returns its result, or raises `StepFailed`.
+
+        `undo`, `undo_retry`, `cancellable` and `catch_up` are as for `step`. A task's arguments are checked when the
+        child is submitted, and not when the run resumes. Each call has a child of its own. So if the task has an
+        `idempotency_key` or `overlap="skip"`, pass None for that option.
+
+        A child that has succeeded keeps its work. So if it has steps with an `undo`, and this run undoes its own, the
+        call needs an `undo`, or `keep=True` to leave that work in place. Otherwise the run gets `is_undo_incomplete`.
+        """
+        child = self._child(name, processor, arguments, app, options, keep=checked_keep(name, keep, undo))
+        declared = self._undo_of_call(name, processor, undo, undo_retry, returns)
+        calling = self._journal.wait(
+            "call", name, child, catch_up=self._catches_up(catch_up), cancellable=cancellable, undo=declared
+        )
+        value = self._on_loop(calling)
+        return self._conversion(name, returns, processor)(value)
+
+
+def _time(text: str) -> datetime:
+    time = time_of(text)
+    assert time
+    return time
