@@ -54,6 +54,7 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ['deadlines-tests', testsIn('roles/scheduler/core/start-deadlines.test.js')],
   ['payments-tests', testsIn('roles/scheduler/core/tables/budgets/payments.test.js')],
   ['undoing-tests', testsIn('roles/scheduler/core/replay/steps/undoing.long.test.js')],
+  ['waits-tests', testsIn('roles/scheduler/core/replay/steps/uncancellable-waits.long.test.js')],
   ['stories', testsIn('stories/table.test.js')],
   ['slow-checkpoint', standstillWith('checkpoint', 'records')],
   ['slow-erasure', standstillWith('erasure', 'records')],

@@ -20,6 +20,50 @@ export const undoMutants: readonly MutantList[] = [
       },
     ],
   },
+  {
+    simulation: 'waits-tests',
+    seeds: 1,
+    mutants: [
+      {
+        name: 'a wait with cancellable: false outlasts the cancel',
+        edits: [[`${core}/replay/steps/step-machine.js`, ' && !outlastsCancel(wait, rules)', ''] as const],
+      },
+      {
+        name: 'a suspension with such a wait stops the time limit',
+        edits: [[`${core}/replay/runs/attempt-ends.js`, 'this.#state.compensations.suspended(row);', ';'] as const],
+      },
+      {
+        name: 'the next lease starts the time limit again',
+        edits: [[`${core}/tables/relations/compensations.js`, ' && !journal.isLimitStopped', ''] as const],
+      },
+      {
+        name: "the owner doesn't end a run whose limit is stopped",
+        edits: [[`${core}/owner/runs/undo-limits.js`, 'journals.of(row)?.isLimitStopped || ', ''] as const],
+      },
+      {
+        name: 'an expiry after the suspension is void',
+        edits: [
+          [`${core}/replay/runs/stop-machine.js`, 'this.#state.journals.of(row)?.isLimitStopped', 'false'] as const,
+        ],
+      },
+      {
+        name: 'a wind-down lasts while a descendant undoes',
+        edits: [[`${core}/owner/runs/undo-limits.js`, 'this.#isUndoingAtOrBelow(runs.id.get(row))', 'false'] as const],
+      },
+      {
+        name: 'a child has an hour to begin after its descendants',
+        edits: [[`${core}/owner/runs/undo-limits.js`, 'return runs.compensates(row) ?', 'return false ?'] as const],
+      },
+      {
+        name: 'force names the steps that it cuts off',
+        edits: [[`${core}/replay/runs/left-work.js`, 'cutOffSteps(journal, state.rules)', "''"] as const],
+      },
+      {
+        name: 'force names a retry that is due',
+        edits: [[`${core}/derived/cut-off-steps.js`, ' || due.has(id)', ''] as const],
+      },
+    ],
+  },
   among(['undo'], 'a second cancel skips no undoing', [
     `${core}/replay/runs/earlier-rules.js`,
     'if (force != null &&',

@@ -90,8 +90,10 @@ export const replayRulesDefaults = 35;
 export const replayRulesConsole = 36;
 /** Mends outcomes that were wrong in rare cases. See `Acquire.rules`. */
 export const replayRulesOutcomes = 37;
+/** A sleep or wait with `cancellable: false` goes on in a cancelled run, and stops its time limit. See `Acquire.rules`. */
+export const replayRulesCancels = 38;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */
 export const replayRulesFloor: number = replayRulesCentre;
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesOutcomes;
+export const replayRulesNewest: number = replayRulesCancels;

@@ -2,6 +2,7 @@
 import { eachBelow, type Sliced } from '../../../../base/sliced.js';
 import { replayRulesOutcomes, replayRulesStopping } from '../../../../model/replay-rules.js';
 import type { Tables } from '../tables/shard-state.js';
+import { cutOffSteps } from './cut-off-steps.js';
 import { newestFirst } from './newest-first.js';
 import { stopOf } from './stored-stop.js';
 
@@ -25,20 +26,24 @@ export function* cutOffProblem(state: State, appId: number, given?: readonly num
   const { runs, queues, rules } = state;
   if (rules < replayRulesStopping) return '';
   const ids = given ?? (yield* newestFirst(runs, (row) => runs.isLive(row) && queues.of(row).app.id === appId));
-  const sparesRefunds = given === undefined && rules >= replayRulesOutcomes;
+  const protectsRefunds = given === undefined && rules >= replayRulesOutcomes;
   let count = 0;
   yield* eachBelow(ids.length, (i) => {
     const row = runs.find(ids.at(i)!);
     if (row === 0 || queues.of(row).app.id !== appId) return;
-    if (mayUndo(state, row) || (sparesRefunds && servesUndoing(state, row))) count++;
+    if (mayUndo(state, row) || (protectsRefunds && servesUndoing(state, row))) count++;
   });
   if (count === 0) return '';
   return `that would cut off the undoing of ${count} of the app's runs: cancel them, and repeat it when they have ended`;
 }
 
 /** True if an erased run that still stops its attempt leaves work behind. It can store no further step. */
-export function isCutOffByErasure({ runs, journals }: Tables<'runs' | 'journals'>, row: number): boolean {
+export function isCutOffByErasure(
+  { runs, journals, rules }: Tables<'runs' | 'journals' | 'rules'>,
+  row: number,
+): boolean {
   if (!runs.isErased(row) || !runs.isLive(row)) return false;
-  if (journals.hasMarks(row)) return journals.of(row)!.marks!.left(false) !== '';
+  const journal = journals.of(row);
+  if (journal?.marks !== undefined) return journal.marks.left(false) !== '' || cutOffSteps(journal, rules) !== '';
   return journals.hasEntries(row) || journals.facts.restarts(row) > 0;
 }

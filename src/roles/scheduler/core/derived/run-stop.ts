@@ -63,7 +63,7 @@ export type StopEffect =
   /** Tell the worker to stop the attempt. */
   | 'interrupt'
   | 'interrupt with children'
-  /** Tell it that no step is spared or waited for any more. */
+  /** Tell it to abort all steps at once, also those with `cancellable: false`. */
   | 'interrupt again'
   /** Shorten the time that the attempt gets to stop. */
   | 'hurry'

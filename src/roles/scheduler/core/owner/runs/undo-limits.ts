@@ -1,4 +1,5 @@
 import { eachOf, type Sliced } from '../../../../../base/sliced.js';
+import { replayRulesCancels } from '../../../../../model/replay-rules.js';
 import { compensationMsMax } from '../../../../../model/steps.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { Tables } from '../../tables/shard-state.js';
@@ -8,7 +9,18 @@ import { Follows, type Timers } from '../timers/timers.js';
 
 const { RecordType } = taskd;
 
-type State = Tables<'runs' | 'queues' | 'journals' | 'compensations' | 'logClock' | 'windDowns' | 'ownership'>;
+type State = Tables<
+  | 'runs'
+  | 'queues'
+  | 'journals'
+  | 'compensations'
+  | 'logClock'
+  | 'windDowns'
+  | 'relations'
+  | 'ownership'
+  | 'rules'
+  | 'ageMs'
+>;
 
 /** The owner's timers of `compensationMsMax`: see compensations.ts and wind-downs.ts. A pause postpones them. */
 export class UndoLimits {
@@ -60,18 +72,48 @@ export class UndoLimits {
 
   readonly #expireCompensation = (row: number): void => {
     const { runs, journals, ownership } = this.#state;
-    if ((journals.hasMarks(row) && !runs.isLeased(row)) || this.#postpone(this.#compensations, row)) return;
+    // In both cases, the next lease sets the timer again.
+    if (journals.of(row)?.isLimitStopped || (journals.hasMarks(row) && !runs.isLeased(row))) return;
+    if (this.#postpone(this.#compensations, row)) return;
     const message = { epoch: ownership.epoch, run: runs.id.get(row) };
     this.#decisions.add(RecordType.COMPENSATION_EXPIRED, taskd.CompensationExpired.encode(message).finish());
   };
 
   readonly #expireWindDown = (row: number): void => {
-    const { runs, journals, ownership } = this.#state;
+    const { runs, journals, ownership, logClock } = this.#state;
     // A child that has begun to undo ends by its own limit.
     if (this.#postpone(this.#windDowns, row) || journals.of(row)?.compensatesSinceMs) return;
+    const leftMs = this.#timeLeftToBegin(row);
+    if (leftMs > 0) {
+      this.#windDowns.set(row, logClock.monoMs + leftMs);
+      return;
+    }
     const message = { epoch: ownership.epoch, id: runs.id.get(row) };
     this.#decisions.add(RecordType.WIND_DOWN_CHANGED, taskd.WindDownChanged.encode(message).finish());
   };
+
+  /**
+   * A child can't begin to undo before its descendants have ended, and one of them may sleep for days. So its hour counts
+   * from when it becomes due after that.
+   */
+  #timeLeftToBegin(row: number): number {
+    const { runs, rules } = this.#state;
+    if (rules < replayRulesCancels) return 0;
+    if (this.#isUndoingAtOrBelow(runs.id.get(row))) return compensationMsMax;
+    return runs.compensates(row) ? compensationMsMax - this.#state.ageMs(runs.due.get(row)) : 0;
+  }
+
+  /** True if the run, a part or a cancelled descendant has begun to undo. One in another shard has its own limit there. */
+  #isUndoingAtOrBelow(run: number): boolean {
+    const { runs, journals, windDowns, relations } = this.#state;
+    const row = runs.find(run);
+    if (row !== 0 && runs.isLive(row)) {
+      if (journals.of(row)?.compensatesSinceMs) return true;
+      const parts = relations.groups.get(row)?.parts ?? [];
+      if (parts.some((part) => part?.state === 0 && part.run >= 0 && this.#isUndoingAtOrBelow(part.run))) return true;
+    }
+    return [...windDowns.byCaller.get(run)].some(({ id, shard }) => shard >= 0 || this.#isUndoingAtOrBelow(id));
+  }
 
   #begin(timers: IndexedTimers, row: number, sinceMs: number): void {
     timers.set(row, this.#timers.endOf(Follows.MONO, sinceMs, sinceMs + compensationMsMax));

@@ -51,7 +51,8 @@ export const RUN_SIGNAL: RecordRow<taskd.RunSignal> = {
   growth: 'addition',
   addsNothing(state, signal) {
     const run = signal.appId == null ? signal.run : keyHolder(state, signal, Number.POSITIVE_INFINITY);
-    return run !== undefined && awaitsSignal(state.journals.of(state.journals.rowFor(run)), signal);
+    const journal = run === undefined ? undefined : state.journals.of(state.journals.rowFor(run));
+    return awaitsSignal(journal?.waits?.values() ?? [], signal);
   },
   audit: signalled,
   effect({ state, signals }, signal, { offset }, appendMs) {

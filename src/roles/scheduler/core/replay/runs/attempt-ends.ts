@@ -211,6 +211,7 @@ export class AttemptEnds {
     if (!journal.isWoken && !mismatch) this.#state.outputs.suspended(row);
     this.#leases.end(row);
     this.#leases.forgetTimeout(row);
+    if (runs.compensates(row)) this.#state.compensations.suspended(row);
     if (awaitsBudgets) this.#steps.awaitBudgets(row, awaitedStep, appendMs);
     else if (mustWait) {
       journal.isSuspended = true;

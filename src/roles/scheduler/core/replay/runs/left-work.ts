@@ -1,7 +1,13 @@
 /** The work that a run leaves behind when it ends without success. */
 import type { ChildEnd } from '../../../../../model/marks.js';
-import { replayRulesOutcomes, replayRulesStopping, replayRulesUndo } from '../../../../../model/replay-rules.js';
+import {
+  replayRulesCancels,
+  replayRulesOutcomes,
+  replayRulesStopping,
+  replayRulesUndo,
+} from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
+import { cutOffSteps } from '../../derived/cut-off-steps.js';
 import { childrenOf } from '../../derived/run-address.js';
 import { isUndoing, type RunStop } from '../../derived/run-stop.js';
 import { stopOf } from '../../derived/stored-stop.js';
@@ -89,8 +95,12 @@ function settleUndoing(
   const own = marks?.left(hasCompensated, undoing?.undoError);
   const byParts = answersForParts({ stopFacts }, row) && 'a part has left work behind, which its error names';
   const goesOn = undoing !== undefined && marks?.hasWork && runs.isDeadLetter(row);
-  const byChildren = leftByChildren(journal, stop.isForced && !keepsEarlierRules(state, row));
-  const left = [own, refused, ...byChildren, byParts, goesOn && 'a replay goes on undoing'].filter(Boolean).join('; ');
+  const namesOpenCalls = state.rules >= replayRulesCancels || !keepsEarlierRules(state, row);
+  const byChildren = leftByChildren(journal, stop.isForced && namesOpenCalls);
+  const cutOff = stop.isForced && !hasCompensated && cutOffSteps(journal, state.rules);
+  const left = [own, refused, cutOff, ...byChildren, byParts, goesOn && 'a replay goes on undoing']
+    .filter(Boolean)
+    .join('; ');
   const isCutOff = marks === undefined && (stop.isForced || isUndoing(stop)) && !hasCompensated;
   if (left !== '' || (isCutOff && journal.length + journals.facts.restarts(row) > 0))
     stopFacts.setIncomplete(row, left);

@@ -208,7 +208,7 @@ export class RunMachine {
     }
   }
 
-  /** A run that gives one needs a journal to keep it. */
+  /** Returns `RunReport.refused_step`. If there is one, creates the run's journal: `settleWork` sees only runs that have one. */
   #refusedStep(row: number, { value }: StoredRecord): string {
     if (this.#state.rules < replayRulesStopping) return '';
     const name = tryDecode(taskd.RunReport, value ?? noBytes)?.refusedStep.slice(0, stepNameLengthMax) ?? '';

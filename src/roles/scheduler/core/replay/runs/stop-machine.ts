@@ -100,9 +100,11 @@ export class StopMachine {
     return this.#apply(row, 'deadline', offset, appendMs);
   }
 
-  /** CompensationExpired. */
+  /** CompensationExpired: void if a suspension has stopped the limit since the owner decided. */
   compensationExpired(run: number, offset: number, appendMs: number): boolean {
-    return this.#apply(this.#state.runs.find(run), 'undoing expired', offset, appendMs);
+    const row = this.#state.runs.find(run);
+    if (this.#state.journals.of(row)?.isLimitStopped) return false;
+    return this.#apply(row, 'undoing expired', offset, appendMs);
   }
 
   /** Call this after the lease of a cancelled run has ended. Its steps count even if they were stored after the cancel. */

@@ -1,6 +1,6 @@
 /**
  * Applies RunSignal: finds or creates the run, and gives it the signal. `StepMachine.deliver` then closes a wait with it, or
- * leaves it in the inbox. So an inbox never has a signal for which a wait is open, unless its run compensates.
+ * leaves it in the inbox. So an inbox never has a signal for which a wait is open, unless that wait gets the cancel.
  */
 
 import { sameBytes } from '../../../../../base/bytes.js';
@@ -16,7 +16,7 @@ import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { keyRefusal, signalRefusal } from '../../derived/signal-checks.js';
 import { unknownSignalRefusal } from '../../derived/signal-names.js';
 import { keyHash } from '../../formats/key-hash.js';
-import type { ReadonlyJournal, Signal } from '../../tables/journals/journal.js';
+import type { ReadonlyJournal, Signal, Wait } from '../../tables/journals/journal.js';
 import type { Receipt } from '../../tables/journals/receipts.js';
 import type { Refusal } from '../../tables/journals/step-rules.js';
 import { WantedSignal } from '../../tables/journals/wanted-signal.js';
@@ -110,7 +110,7 @@ export class SignalMachine {
     const { runs, queues, journals, receipts, rules } = this.#state;
     const { name, value, idempotencyKey, wantsReply: isAsked } = signal;
     const { at, about, appendMs, start } = received;
-    const isAwaited = !this.#steps.waitsGetCancel(row) && awaitsSignal(journals.of(row), received);
+    const isAwaited = awaitsSignal(this.#steps.closableWaits(row), received);
     if (!isAwaited && rules >= replayRulesConversations) this.#dropLateAnswer(row);
     const before = journals.of(row);
     const problem = before === undefined ? '' : limitProblem(before, value.length, !isAwaited);
@@ -201,8 +201,8 @@ export function keyHolder(
   return queues.apps.get(appId!)?.idempotencyKeys?.find(runKey, atMs);
 }
 
-export function awaitsSignal(journal: ReadonlyJournal | undefined, signal: Pick<Signal, 'name' | 'about'>): boolean {
-  for (const wait of journal?.waits?.values() ?? []) if (takesSignal(wait, signal)) return true;
+export function awaitsSignal(waits: Iterable<Readonly<Wait>>, signal: Pick<Signal, 'name' | 'about'>): boolean {
+  for (const wait of waits) if (takesSignal(wait, signal)) return true;
   return false;
 }
 

@@ -28,6 +28,7 @@ import { SmallMap } from '../../containers/small-map.js';
 import { argumentsMark } from '../../derived/journal-view.js';
 import type { Entry, Journal, Signal, Wait } from '../../tables/journals/journal.js';
 import { opensWait, stepRefusal, usageOf } from '../../tables/journals/step-rules.js';
+import { outlastsCancel } from '../../tables/relations/compensations.js';
 import { stopsMax } from '../../tables/runs/retry-policy.js';
 import type { Tables } from '../../tables/shard-state.js';
 import type { RunWaiting } from '../waiting/run-waiting.js';
@@ -160,10 +161,10 @@ export class StepMachine {
     const journal = this.#state.journals.ensure(row);
     const { appendMs } = signal;
     journal.receive([signal]);
-    if (journal.waits === undefined || journal.isGathering || this.waitsGetCancel(row)) return;
+    if (journal.waits === undefined || journal.isGathering) return;
     const hasOrder = this.#state.rules >= replayRulesMailbox;
     const concerned: Wait[] = [];
-    for (const wait of journal.waits.values()) {
+    for (const wait of this.closableWaits(row)) {
       if (takesSignal(wait, signal)) concerned.push(hasOrder ? wait : { ...wait, dueMs: -1 });
       else if (hasOrder && wait.dueMs >= 0 && wait.dueMs <= appendMs) concerned.push(wait);
     }
@@ -176,9 +177,9 @@ export class StepMachine {
     if (journal === undefined || journal.isGathering) return;
     const { beforeEntry } = journal;
     journal.beforeEntry = null;
-    if (journal.waits === undefined || journal.inbox === undefined || this.waitsGetCancel(row)) return;
+    if (journal.waits === undefined || journal.inbox === undefined) return;
     const nowMs = this.#state.rules >= replayRulesUndo ? appendMs : undefined;
-    this.#close(row, journal, closings(journal.waits.values(), journal.inbox, nowMs), appendMs, beforeEntry);
+    this.#close(row, journal, closings(this.closableWaits(row), journal.inbox, nowMs), appendMs, beforeEntry);
   }
 
   #close(
@@ -247,19 +248,25 @@ export class StepMachine {
     }
     const open = journal?.waits?.get(wait);
     if (open === undefined || open.dueMs < 0) return false;
-    if (open.kind !== StepKind.STEP_KIND_RETRY && this.waitsGetCancel(row)) return false;
+    if (open.kind !== StepKind.STEP_KIND_RETRY && this.#getsCancel(row, open)) return false;
     this.#noteDue(journal!, open);
     this.add(row, { at: offset, closes: wait, appendMs });
     return true;
   }
 
+  /** The run's open waits, oldest first, without those that only the cancel may close. */
+  closableWaits(row: number): Iterable<Readonly<Wait>> {
+    const waits = this.#state.journals.of(row)?.waits?.values() ?? [];
+    return this.#state.runs.compensates(row) ? [...waits].filter((wait) => !this.#getsCancel(row, wait)) : waits;
+  }
+
   /**
-   * True if only the cancel may close the run's sleeps and waits for signals. Otherwise one of them could win a race while
-   * the worker stores the cancel. Only the losers would throw then, and the flow would go on without undoing anything.
+   * True if neither its time nor a signal may close this sleep or wait. Otherwise it could win a race while the worker
+   * stores the cancel. Only the losers would throw then, and the flow would go on without undoing anything.
    */
-  waitsGetCancel(row: number): boolean {
+  #getsCancel(row: number, wait: Readonly<Wait>): boolean {
     const { runs, rules } = this.#state;
-    return runs.compensates(row) && rules >= replayRulesTogether;
+    return runs.compensates(row) && rules >= replayRulesTogether && !outlastsCancel(wait, rules);
   }
 
   /** RunWoken. It may come before the report of the suspension, or during a later lease that lacks its `busyMs`. */

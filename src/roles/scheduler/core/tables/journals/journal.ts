@@ -157,8 +157,10 @@ export class Journal {
   bytes = 0;
   /** The indexes of the entries that the current lease has stored, by `RunStep.sequence` - 1. Undefined if there are none. */
   stored: number[] | undefined;
-  /** Append time of the run's first lease for compensating, or 0. */
+  /** Append time of the lease that has started the time limit for compensating, or 0. See compensations.ts. */
   compensatesSinceMs = 0;
+  /** True from a suspension that stops that limit until the next lease. */
+  isLimitStopped = false;
   /** For a dead letter: these two lists of its last report. Undefined if they are empty. */
   redoSteps: number[] | undefined;
   redoIfFailed: number[] | undefined;

@@ -254,6 +254,7 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     isWoken: journal.isWoken,
     stoppingChildren: journal.stoppingChildren,
     compensatesSinceMs: journal.compensatesSinceMs,
+    isLimitStopped: journal.isLimitStopped || null,
     answeredEntries: journal.answeredEntries,
     heldCaller: journal.heldCaller,
     awaitedStep: journal.awaitedStep ?? null,
@@ -366,6 +367,7 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   journal.isWoken = saved.isWoken;
   journal.stoppingChildren = saved.stoppingChildren;
   journal.compensatesSinceMs = saved.compensatesSinceMs;
+  journal.isLimitStopped = saved.isLimitStopped;
   journal.answeredEntries = saved.answeredEntries;
   journal.seenEntries = saved.seenEntries ?? null;
   if (saved.startedMs !== 0) journal.began = { dueMs: saved.dueMs, startedMs: saved.startedMs };

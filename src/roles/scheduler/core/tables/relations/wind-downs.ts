@@ -9,7 +9,7 @@
  * Another kind of wind-down stands for the children of a dead letter: see dead-letter-waits.ts.
  *
  * A wind-down has only ids and hashes, so it doesn't matter whether its caller is erased or forgotten. It ends early if
- * its child has not begun to undo within the limit for undoing, or if a client cancels its caller finally.
+ * its child has not begun to undo in time (undo-limits.ts), or if a client cancels its caller with `force`.
  *
  * A remote call has a wind-down in each shard. That of the guest has the time limit, and shard/call-relay.ts makes that
  * of the caller follow it. `WindDownMachine` applies the changes.
