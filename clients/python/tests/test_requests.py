@@ -77,7 +77,7 @@ def net(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, uncheck
     monkeypatch.setattr(AsyncTransport, "request", lambda _, *args: completed(net.request(*args)))
     monkeypatch.setattr("taskd._http.asyncio", SimpleNamespace(sleep=AsyncMock(side_effect=net.sleep)))
     monkeypatch.setattr("taskd._http.random", SimpleNamespace(uniform=max))
-    for module in ("_client", "_http", "_upgrade", "_watch"):
+    for module in ("_client.result_polls", "_http", "_upgrade", "_watch"):
         monkeypatch.setattr(f"taskd.{module}.time", net)
     return net
 

@@ -5,7 +5,8 @@ from collections.abc import Callable
 import pytest
 
 import taskd
-from taskd import _client, _http
+from taskd import _http
+from taskd._client import result_polls
 from taskd._transport import Transport
 
 CALLS: dict[str, Callable[[taskd.Client], object]] = {
@@ -45,7 +46,7 @@ def test_a_call_ends_at_its_limit(
         raise error("the cause")
 
     monkeypatch.setattr(Transport, "request", request)
-    for module in (_client, _http):
+    for module in (result_polls, _http):
         monkeypatch.setattr(module, "time", clock)
     with taskd.Client("http://127.0.0.1:1", retry_for=limit) as client, pytest.raises(error, match="the cause"):
         CALLS[call](client)

@@ -12,7 +12,8 @@ try:
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError("taskd.outbox needs SQLAlchemy 2: install taskd[sqlalchemy]", name=error.name) from error
 
-from ._client import AsyncClient, Client, _submission
+from ._client import AsyncClient, Client
+from ._client.requests import submission_of
 from ._model import RunOptions
 from ._outbox.database import Database, Source
 from ._outbox.engine import connect, is_table_missing
@@ -107,7 +108,7 @@ class Outbox(Source):
         and pass a `RunKey` to `Client.get`.
         """
         checked = sync_transaction(transaction)
-        row = new_row(*_submission(app, processor, arguments, idempotency_key, options))
+        row = new_row(*submission_of(app, processor, arguments, idempotency_key, options))
         insert(checked, self.table, self._table, row)
 
     @overload
@@ -144,7 +145,7 @@ class Outbox(Source):
     ) -> None:
         """Like `submit`, for an `AsyncSession` or an `AsyncConnection`."""
         checked = async_transaction(transaction)
-        row = new_row(*_submission(app, processor, arguments, idempotency_key, options))
+        row = new_row(*submission_of(app, processor, arguments, idempotency_key, options))
         await checked.run_sync(insert, self.table, self._table, row)
 
     def relay(self, client: Client | AsyncClient) -> Relay:

@@ -1,16 +1,17 @@
+# Don't edit this file: "clients/python/write_sync.py" generates it from async_budgets.py.
 """`client.budgets`: named limits that runs share."""
 
 from __future__ import annotations  # Otherwise `list[…]` in a class would mean its method `list`.
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import Callable, Iterator
 from types import EllipsisType
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._answers import Budget, budget_of
-from ._errors import InvalidRequest
-from ._http import Request, path_of
-from ._model import Duration, Json, fields_of
+from .._answers import Budget, budget_of
+from .._errors import InvalidRequest
+from .._http import Request, path_of
+from .._model import Duration, Json, fields_of
 
 
 class Budgets:
@@ -30,10 +31,10 @@ class Budgets:
         for_: str | EllipsisType = ...,
         expected_version: int | None = None,
     ) -> None:
-        """Creates a budget, or replaces both its limits. Give at least one. They hold at all workers on return.
+        """Creates a budget, or replaces both its limits. Give at least one. Returns when all workers apply them.
 
-        With `per`, each value of that label has the limits to itself. With `for_`, replaces the own limits of one value
-        instead, also for its waiting runs. A limit that this omits is the budget's.
+        With `per`, the limits apply to each value of that label separately. With `for_`, the call instead replaces the
+        limits of that one value, also for its waiting runs. For a limit that it omits, the value uses the budget's.
 
         With `expected_version`, raises `Conflict` if the stored `version` differs. 0: nothing must be stored yet.
         """
@@ -43,7 +44,8 @@ class Budgets:
         return budget_of(self._send(_get(_path(app, name, for_))))
 
     def list(self, app: str) -> list[Budget]:
-        return [budget_of(each) for each in self._send(_get(path_of("apps", app, "budgets")))["budgets"]]
+        answer = self._send(_get(path_of("apps", app, "budgets")))
+        return [budget_of(each) for each in answer["budgets"]]
 
     def values(self, app: str, name: str, *, waiting: bool = False) -> Iterator[Budget]:
         """Yields the values that have limits of their own, in order. Fetches them in pages.
@@ -53,52 +55,16 @@ class Budgets:
         after = ""
         while after is not None:
             page = self._send(_values(app, name, after, waiting))
-            yield from map(budget_of, page["values"])
+            for each in page["values"]:
+                yield budget_of(each)
             after = page["next"]
 
     def remove(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> None:
         """Raises `Conflict` while a job or an unfinished run uses the budget.
 
-        With `for_`, removes only the own limits of that value, which its runs don't prevent.
+        With `for_`, removes only the limits that were set for that value. That works even while it has runs.
         """
         self._send(_remove(app, name, for_))
-
-
-class AsyncBudgets:
-    """Like `Budgets`, for `async` code."""
-
-    def __init__(self, send: Callable[[Request], Awaitable[Any]]) -> None:
-        self._send = send
-
-    async def put(
-        self,
-        app: str,
-        name: str,
-        *,
-        rate: tuple[int, Duration] | None = None,
-        concurrency: int | None = None,
-        per: str | None = None,
-        for_: str | EllipsisType = ...,
-        expected_version: int | None = None,
-    ) -> None:
-        await self._send(_put(app, name, for_, expected_version, rate=rate, concurrency=concurrency, per=per))
-
-    async def get(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> Budget:
-        return budget_of(await self._send(_get(_path(app, name, for_))))
-
-    async def list(self, app: str) -> list[Budget]:
-        return [budget_of(each) for each in (await self._send(_get(path_of("apps", app, "budgets"))))["budgets"]]
-
-    async def values(self, app: str, name: str, *, waiting: bool = False) -> AsyncIterator[Budget]:
-        after = ""
-        while after is not None:
-            page = await self._send(_values(app, name, after, waiting))
-            for each in page["values"]:
-                yield budget_of(each)
-            after = page["next"]
-
-    async def remove(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> None:
-        await self._send(_remove(app, name, for_))
 
 
 def _path(app: str, name: str, value: str | EllipsisType) -> str:
