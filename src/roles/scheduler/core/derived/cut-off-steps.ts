@@ -26,5 +26,9 @@ function stepsAwaitingRetry(journal: ReadonlyJournal): { readonly name: string }
   // A CANCEL that closes a wait is also an entry of its own.
   const due = new Set(entries.flatMap(({ at, closes }) => (own.has(at) || cancelled.has(closes) ? [] : closes)));
   const isRetry = (id: number): boolean => waits?.get(id) !== undefined || due.has(id);
-  return [...tries].flatMap(([name, ids]) => (!marks!.has(name) && isRetry(ids.at(-1)!) ? { name } : []));
+  // While marked work is left, a step from after this offset may be its undo. The marks name that work already.
+  const undosFrom = undoing !== undefined && marks!.hasWork ? undoing.since : Number.POSITIVE_INFINITY;
+  return [...tries].flatMap(([name, ids]) =>
+    !marks!.has(name) && ids[0]! < undosFrom && isRetry(ids.at(-1)!) ? { name } : [],
+  );
 }

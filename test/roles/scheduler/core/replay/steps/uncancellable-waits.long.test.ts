@@ -12,7 +12,7 @@ const longMs = 3 * hourMs;
 
 class Shard extends UndoingShard {
   /** Opens a sleep with `cancellable: false`. */
-  sleep(lease: DispatchEffect, delayMs: number): number {
+  openSleep(lease: DispatchEffect, delayMs: number): number {
     return this.step(lease, 'grace', { kind: StepKind.STEP_KIND_SLEEP, delayMs, isUncancellable: true });
   }
 
@@ -57,7 +57,7 @@ for (const rules of [replayRulesCancels, replayRulesOutcomes]) {
 
   test('times and signals in a cancelled run, for waits from before and after the cancel', (h, t) => {
     const first = h.start();
-    const before = h.sleep(first, 1_000);
+    const before = h.openSleep(first, 1_000);
     h.step(first, 'limit', { kind: StepKind.STEP_KIND_SLEEP, delayMs: 500 });
     h.wait(first, 'returned');
     h.rest(first);
@@ -83,7 +83,7 @@ for (const rules of [replayRulesCancels, replayRulesOutcomes]) {
 
   test('a sleep that is longer than the time limit', (h, t) => {
     const lease = h.cancelled();
-    h.sleep(lease, longMs);
+    h.openSleep(lease, longMs);
     h.suspend(lease);
     h.pass(2 * hourMs);
     t.equal(h.state(lease.run), isNew ? RunState.CANCELLING : RunState.DEAD);
@@ -99,7 +99,7 @@ for (const rules of [replayRulesCancels, replayRulesOutcomes]) {
     for (const each of [middle, top]) h.suspend(each);
     h.cancel(top.run);
     const lease = h.dispatch();
-    h.sleep(lease, longMs);
+    h.openSleep(lease, longMs);
     h.suspend(lease);
     h.pass(2 * hourMs, [h.session]);
     t.equal(h.started.includes(top.run), !isNew);
@@ -116,7 +116,7 @@ for (const rules of [replayRulesCancels, replayRulesOutcomes]) {
 
   for (const [what, cut, text] of [
     ['waits for its retry', (h, lease) => h.retry(lease, 'refund'), 'cut off: "refund"'],
-    ['sleeps', (h, lease) => h.sleep(lease, longMs), 'cut off: "grace"'],
+    ['sleeps', (h, lease) => h.openSleep(lease, longMs), 'cut off: "grace"'],
   ] satisfies [string, (h: Shard, lease: DispatchEffect) => void, string][]) {
     test(`force, in a run with marks and a step that ${what}`, (h, t) => {
       const [cancelled, removed] = [h.marked(), h.marked()];
@@ -155,7 +155,7 @@ for (const rules of [replayRulesCancels, replayRulesOutcomes]) {
 t.test('after a long sleep, the run has the whole hour from its next lease', async (t) => {
   const h = new Shard();
   const lease = h.cancelled();
-  h.sleep(lease, longMs);
+  h.openSleep(lease, longMs);
   h.suspend(lease);
   t.match(h.core.views.run(lease.run)!.waitReason, {
     code: 'compensation',
@@ -193,7 +193,7 @@ t.test('force also leaves the undoing incomplete between the end of a sleep and 
   h.rest(first);
   h.cancel(first.run);
   const lease = h.dispatch();
-  h.sleep(lease, 1_000);
+  h.openSleep(lease, 1_000);
   h.core.draining(h.session);
   h.suspend(lease);
   h.pass(1_000);
@@ -204,7 +204,7 @@ t.test('force also leaves the undoing incomplete between the end of a sleep and 
 t.test('the replay of a dead letter goes on with its sleep and its wait', async (t) => {
   const h = new Shard();
   const lease = h.cancelled();
-  const [sleep, wait] = [h.sleep(lease, 5_000), h.awaitReturn(lease)];
+  const [sleep, wait] = [h.openSleep(lease, 5_000), h.awaitReturn(lease)];
   h.die(lease);
   const replay = h.replay(lease.run);
   h.suspend(h.dispatch());
