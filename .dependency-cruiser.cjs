@@ -39,6 +39,10 @@ const layers = {
     layers: ['programs/hosting', 'server', 'embedded', 'runtime', 'runtime/node', 'base'],
     packages: [node],
   },
+  'programs/kit-server': {
+    layers: ['admin', 'text', 'worker/testing', 'roles/scheduler', ...library],
+    packages: [node],
+  },
   'programs/hosting': { layers: ['admin', 'text', 'server', ...roles, ...shared, 'runtime/node'], packages: [node] },
   programs: { layers: ['text', 'follow', 'runtime/node', 'base'], packages: ['commander', 'picomatch', node] },
   admin: {
@@ -175,7 +179,7 @@ module.exports = {
     {
       name: 'only-taskd/testing-loads-the-scheduler',
       severity: 'error',
-      from: { pathNot: '^src/worker/testing[./]' },
+      from: { pathNot: '^src/(worker/testing[./]|programs/kit-server/)' },
       to: { path: '^src/worker/testing[./]' },
     },
     { name: 'folder-is-in-no-layer', severity: 'error', from: { pathNot: names.map(layerPath) }, to: {} },

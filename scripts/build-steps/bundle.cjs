@@ -29,6 +29,8 @@ const groups = {
   library: [...exported, 'worker/processors/processor-host.js', 'embedded/test-server.js'],
   taskd: ['programs/taskd/taskd.js', 'programs/server-thread/main.js'],
   taskctl: ['programs/taskctl/taskctl.js'],
+  // Python's `run_processor` starts it.
+  'kit-server': ['programs/kit-server/kit-server.js'],
   // Small scripts that have a thread or process to themselves.
   helpers: ['processors/exec/guard-main.js', 'roles/broker/history/entry-scan.js', 'runtime/node/compute-main.js'],
 };

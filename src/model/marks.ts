@@ -136,6 +136,13 @@ export class Marks {
     return [...this.#byId.values()].some(({ state }) => state === MarkState.DONE || state === MarkState.UNDO_FAILED);
   }
 
+  /** The marks of the steps that may have had an effect without a result. */
+  get unknown(): Readonly<Mark>[] {
+    return [...this.#byId.values()].filter(
+      ({ state, isUnknown, lateTries }) => isUnknown || lateTries > 0 || state === MarkState.TRYING,
+    );
+  }
+
   get hasLateTry(): boolean {
     return [...this.#byId.values()].some(({ lateTries }) => lateTries > 0);
   }
@@ -162,15 +169,12 @@ export class Marks {
    * undone all that it could reach. `undoError` is that of the last undo that has failed.
    */
   left(hasTried: boolean, undoError = ''): string {
-    const unknown = [...this.#byId.values()].filter(
-      ({ state, isUnknown, lateTries }) => isUnknown || lateTries > 0 || state === MarkState.TRYING,
-    );
     const done = this.withState(MarkState.DONE);
     const cause = undoError && ` (${undoError})`;
     return [
       named(this.withState(MarkState.UNDO_FAILED), (names) => `the undo of ${names} has failed${cause}`),
       named(done, (names) => (hasTried ? `the code no longer reaches the undo of ${names}` : `not undone: ${names}`)),
-      named(unknown, (names) => `the outcome of ${names} is unknown`),
+      named(this.unknown, (names) => `the outcome of ${names} is unknown`),
     ]
       .filter((text) => text !== '')
       .join('; ');

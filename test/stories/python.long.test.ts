@@ -33,6 +33,6 @@ t.test('Python async, on uvloop', async (t) => {
 t.test('Python kit', (t) =>
   checkStories(t, 'Python kit', async (plays, folder) => {
     writeFileSync(join(folder, 'plays.json'), JSON.stringify(plays.map(withFunction)));
-    return JSON.parse(await run(folder, python, '-B', program, 'kit', 'plays.json'));
+    return JSON.parse(await run(packageFolder, python, '-B', program, 'kit', join(folder, 'plays.json')));
   }),
 );

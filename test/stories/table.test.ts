@@ -5,10 +5,11 @@ import t from '../support/tap.js';
 import { checkStories } from './check.js';
 import { nodeKit } from './hosts/node-kit.js';
 import { needs } from './needs.js';
+import { uses } from './story.js';
 import { stories } from './table.js';
 
 // An undoing waits 10 real seconds for a step that the code no longer reaches. node.long.test.ts plays those stories too.
-const quick = stories.filter((story) => !needs['code that no longer reaches an undo']!.isIn(story));
+const quick = stories.filter((story) => !(uses(story.events, 'deploy') && uses(story.expect, 'left')));
 
 t.test('Node.js kit', (t) => checkStories(t, 'Node.js kit', nodeKit, quick));
 

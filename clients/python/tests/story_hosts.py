@@ -5,9 +5,10 @@
 
 import asyncio
 import contextlib
+import functools
 import importlib
 import json
-import logging.handlers
+import logging
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -17,8 +18,9 @@ from typing import Any
 from story_flow import HOUR, Json, Notes, async_flow, plain_flow
 
 import taskd
-from taskd.testing import Signal, UndoIncomplete, run_processor
+from taskd.testing import TestRun, UndoIncomplete, run_processor
 
+HOURS_MAX = 10
 OPTIONS: dict[str, Json] = {
     "flow": {},
     "stepRetry": {"step_retry": taskd.Retry(3, [HOUR / 3])},
@@ -48,83 +50,121 @@ def serve(kind: str, _port: str, proxy_port: str, *names: str) -> None:
 
 
 class KitPlay:
+    """As in test/stories/hosts/node-kit.ts."""
+
     def __init__(self, play: Json) -> None:
-        name, self._script = play["processor"], play["script"]
-        self._hours = play["story"].get("finishHours")
+        name, self._story, self._script = play["processor"], play["story"], play["script"]
         self._processor = register(taskd.Worker("stories"), name, name.endswith(".async"))
+        self._child = register(taskd.Worker("stories"), "flow", name.endswith(".async"))
         self._notes = Notes(self._script["notes"])
-        self._cancel, self._ended = threading.Event(), threading.Event()
+        self._coming, self._happening = dict(enumerate(self._script["events"])), threading.Lock()
+        self._signals: list[Json] = []
+        self._seen: Json = {"refused": [], "children": {}, "attempt": 1}
 
     def ending(self) -> Json:
-        events = self._happen(lambda event: "signal" in event and "hour" in event)
-        signals = [
-            Signal(each["signal"], each.get("value", each["signal"]), each["hour"] * HOUR, each.get("about"))
-            for each in events
-        ]
-        lists: Json = {name: [] for name in ("output", "statuses", "replies", "unread_signals", "restarts")}
-        log = logging.handlers.BufferingHandler(sys.maxsize)
-        logging.getLogger("taskd.run").handlers = [log]
-        threading.Thread(target=self._during_steps).start()
+        names = ("output", "log", "statuses", "replies", "unread_signals", "restarts")
+        lists: Json = {name: [] for name in names}
+        hours = self._story.get("finishHours")
         try:
             result = run_processor(
                 self._processor,
                 self._script,
-                signals=signals,
-                children={"flow": _child},
-                cancel=self._cancel,
-                attempts_max=1,
-                finish_within=self._hours and self._hours * HOUR,
-                middleware=[self._after_execution],
+                children={"flow": self._child},
+                attempts_max=self._story.get("attempts", 1),
+                finish_within=hours and hours * HOUR,
+                middleware=[self._note_attempt],
+                drive=self._drive,
+                **self._budgets(),
                 **lists,
             )
             outcome = {"state": "SUCCEEDED", "result": result}
         except UndoIncomplete as error:
             state = "DEAD" if "failed" in error.steps.values() else _state_after(error.__cause__)
             outcome = {"state": state, "error": str(error), "isUndoIncomplete": True}
+            assert {*self._story["expect"].get("left", ())} <= {*error.steps}, error
         except Exception as error:
             outcome = {"state": _state_after(error), "error": repr(error)}
-        finally:
-            self._ended.set()
         replies = {each["signal"]: each.get("value", "rejected") for each in lists["replies"]}
         return {
             "isUndoIncomplete": False,
-            "attempt": 1,
+            **self._seen,
             **outcome,
             "output": lists["output"],
-            "log": [each.getMessage() for each in log.buffer],
+            "log": lists["log"],
             "status": [None, *lists["statuses"]][-1],
-            "replies": [replies.get(index) for index, each in enumerate(events) if "asks" in each],
+            "replies": [replies.get(index) for index, each in enumerate(self._signals) if "asks" in each],
             "unreadSignals": len(lists["unread_signals"]),
             "restarts": len(lists["restarts"]),
         }
 
-    def _during_steps(self) -> None:
-        while not self._ended.wait(0.02):
-            self._happen(lambda event: self._notes.count("did", event.get("during")))
+    def _budgets(self) -> Json:
+        if "budgets" not in self._story:
+            return {}
+        limits = {name: {"rate": (1, each["hours"] * HOUR)} for name, each in self._story["budgets"].items()}
+        return {"budgets": {"ample": {"rate": (1_000_000, 1)}, **limits}}
 
     @contextlib.contextmanager
-    def _after_execution(self, _: object) -> Iterator[None]:
-        try:
-            yield
-        finally:
-            self._happen(lambda event: self._notes.count("reached", event.get("waitingAt")))
+    def _note_attempt(self, ctx: taskd.Context) -> Iterator[None]:
+        self._seen["attempt"] = ctx.attempt
+        yield
 
-    def _happen(self, is_due: Callable[[Json], object]) -> list[Json]:
-        due = {index: event for index, event in enumerate(self._script["events"]) if is_due(event)}
-        for index, event in due.items():
-            if "cancel" in event:
-                self._cancel.set()
+    def _drive(self, run: TestRun) -> None:
+        notes, is_over = self._notes, threading.Event()
+
+        def watch() -> None:
+            while not is_over.wait(0.02):
+                self._happen(run, lambda event: notes.count("did", event.get("during")))
+
+        watcher = threading.Thread(target=watch)
+        watcher.start()
+        try:
+            run.advance(0)
+            for hour in range(HOURS_MAX):
+                while self._happen(run, functools.partial(self._is_due, hour)):
+                    run.advance(0)
+                run.advance(HOUR)
+            self._seen["children"] = {name: run.child(name).state for name in self._story["expect"].get("children", ())}
+        finally:
+            is_over.set()
+            watcher.join()
+
+    def _is_due(self, hour: int, event: Json) -> object:
+        return self._notes.count("reached", event["waitingAt"]) if "waitingAt" in event else event.get("hour") == hour
+
+    def _happen(self, run: TestRun, is_due: Callable[[Json], object]) -> bool:
+        """Performs the first event that is due."""
+        with self._happening:
+            index = next((index for index, event in self._coming.items() if is_due(event)), None)
+            if index is None:
+                return False
+            try:
+                self._perform(run, self._coming.pop(index))
+            except taskd.TaskdError as error:
+                self._seen["refused"].append(error.code)
             self._notes.add("happened", index)
-        return list(due.values())
+            return True
+
+    def _perform(self, run: TestRun, event: Json) -> None:
+        match event:
+            case {"signal": name}:
+                self._signals.append(event)
+                submit = {"arguments": {**self._script, "code": event["starts"]}} if "starts" in event else None
+                key = event.get("idempotencyKey")
+                run.signal(name, event.get("value", name), about=event.get("about"), idempotency_key=key, submit=submit)
+            case {"replay": _}:
+                arguments = {**self._script, "code": event["code"]} if "code" in event else None
+                run.replay(from_step=event.get("fromStep"), arguments=arguments)
+            case {"child": name, "is": fate}:
+                getattr(run.child(name), {"replayed": "replay", "purged": "purge", "cancelled": "cancel"}[fate])()
+            case {"cancel": _}:
+                run.cancel(force=event.get("force"))
+            case {"killWorker": _}:
+                run.kill_worker()
 
 
 def _state_after(error: BaseException | None) -> str:
     states = {taskd.Cancelled: "CANCELLED", taskd.AttemptStopped: "TIMED_OUT", AssertionError: "REJECTED"}
     return next((state for kind, state in states.items() if isinstance(error, kind)), "DEAD")
-
-
-def _child(script: Json) -> Any:
-    return run_processor(async_flow, script, children={"flow": _child}, attempts_max=1)
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from conftest import Taskd, until
-from simulated import FakeServer, execute, now, raising, run, simulate
+from simulated import FakeServer, execute, now, raising, run
 
 import taskd
 from taskd.testing import Signal, arun_processor, run_processor
@@ -255,7 +255,7 @@ def test_the_kit_does_not_stay_for_an_endless_task_again_and_again() -> None:
         for name in "ab":
             await first(ctx.sleep(name, 3_600), asyncio.Event().wait())
 
-    simulate(arun_processor(work))
+    asyncio.run(arun_processor(work))
     assert len(executions) == 3
 
 
@@ -556,5 +556,5 @@ def test_the_tasks_of_anyio_are_branches(is_eager: bool) -> None:
         asyncio.get_running_loop().set_task_factory(asyncio.eager_task_factory if is_eager else None)
         await arun_processor(work, signals=[Signal("late", 2, after=0.3), Signal("early", 1, after=0.1)])
 
-    simulate(main())
+    asyncio.run(main())
     assert got == [1]

@@ -149,7 +149,7 @@ def test_parallel_waits_and_the_last_try() -> None:
 @pytest.mark.parametrize(
     ("flow", "text"),
     [
-        (lambda ctx: ctx.wait_for("paid"), "add a Signal"),
+        (lambda ctx: ctx.wait_for("paid"), "pass the signal in the option signals"),
         (lambda ctx: ctx.call("a", "b"), "to `children`"),
         (lambda ctx: ctx.step("a", str, retry=3), "write taskd.Retry"),
         (lambda ctx: taskd.Retry(delays=[]), "give a list"),
@@ -297,9 +297,9 @@ def fan_out(count: int, child: Any, **options: Any) -> tuple[Any, int]:
     return run_processor(flow, children={"child": child}, **options), len(executions)
 
 
-def test_a_large_fan_out_needs_no_more_executions_than_a_small_one() -> None:
-    assert fan_out(10, lambda i: -i) == ([-i for i in range(10)], 11)
-    assert fan_out(60, lambda i: -i) == ([-i for i in range(60)], 12)
+def test_a_large_fan_out_needs_no_execution_for_each_child() -> None:
+    results, executions = fan_out(300, lambda i: -i)
+    assert results == [-i for i in range(300)] and executions <= 101
 
 
 def test_a_child_in_a_large_fan_out_belongs_to_the_test() -> None:

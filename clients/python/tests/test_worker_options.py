@@ -12,10 +12,11 @@ from conftest import Taskd, until
 
 import taskd
 from taskd._http import Request, _Tries
+from taskd._lease import STORING, Lease
 from taskd._model import Json
 from taskd._times import time_of
 from taskd.testing import Signal, arun_batch, run_processor
-from taskd.testing._memory import MemoryRun
+from taskd.testing._kit_worker import KitWorker
 
 NOWHERE = "no server"
 NOON = datetime(2031, 4, 5, 12, tzinfo=UTC)
@@ -43,14 +44,14 @@ def wrap(request: pytest.FixtureRequest) -> Wrap:
 @pytest.fixture
 def stored(monkeypatch: pytest.MonkeyPatch) -> list[Json]:
     """The bodies with which `run_processor` stores steps and waits."""
-    bodies, answer = [], MemoryRun.answer
+    bodies, post = [], KitWorker.post
 
-    def noting(run: MemoryRun, operation: str, body: Json) -> Json:
-        if operation != "starts":
+    async def noting(worker: KitWorker, lease: Lease, operation: str, body: Json, retry_for: float) -> Any:
+        if operation in STORING:
             bodies.append(body)
-        return answer(run, operation, body)
+        return await post(worker, lease, operation, body, retry_for)
 
-    monkeypatch.setattr(MemoryRun, "answer", noting)
+    monkeypatch.setattr(KitWorker, "post", noting)
     return bodies
 
 

@@ -92,6 +92,22 @@ function wakerOf({ context }: HttpRun): Waker {
   return { wake: attempt.stepHost!.wakerOf!(attempt), log: attempt.lateLog() };
 }
 
+/** What a worker uses of its driver. */
+export type HttpWorkerDriver = Pick<
+  StandInDriver,
+  | 'start'
+  | 'claimedIn'
+  | 'isConfirmed'
+  | 'isExtra'
+  | 'wake'
+  | 'isLate'
+  | 'giveBack'
+  | 'reportStored'
+  | 'beginDrain'
+  | 'drain'
+  | 'passOn'
+>;
+
 interface HttpWorkerOptions extends StepUse {
   readonly slots?: number;
   /** See `HttpSteps.heldBytesMax`. */
@@ -153,7 +169,7 @@ export class HttpWorker {
   readonly preparations: HttpPreparations = new HttpPreparations(clock);
   readonly requests: SharedRequests = new SharedRequests(clock);
   readonly batches: ReadonlyMap<string, BatchSettings>;
-  readonly #driver: StandInDriver;
+  readonly #driver: HttpWorkerDriver;
   readonly #slots: number;
   readonly #heldStepBytesMax: number;
   readonly #inherited: readonly number[];
@@ -173,7 +189,7 @@ export class HttpWorker {
   /** `create` builds the driver, which must use this worker's `processorOf`, `mayStart`, `sessionEnded` and `preparations`. */
   constructor(
     id: string,
-    create: (worker: HttpWorker) => StandInDriver,
+    create: (worker: HttpWorker) => HttpWorkerDriver,
     {
       steps = false,
       announcesSteps = false,

@@ -25,15 +25,17 @@ interface Parts {
   readonly signals: TestSignals;
 }
 
-export function outcomeOf(parts: Parts, offset: number): AttemptOutcome<unknown> {
+/** After a replay of the run `first`, describes the new run. */
+export function outcomeOf(parts: Parts, first: number): AttemptOutcome<unknown> {
   const { shard, runs } = parts;
+  const offset = runs.latest(first);
   const run = shard.core.views.run(offset)!;
   const { halt, payments } = runs.of(offset);
   const steps = stepsOf(parts, run);
-  const hasMarks = shard.entries(offset).some(({ step }) => isMarking(step!));
-  const isUndone = halt === undefined && run.state !== RunState.SUCCEEDED && (hasMarks || run.undoLeft !== undefined);
+  const isUndone =
+    halt === undefined && run.state !== RunState.SUCCEEDED && (isMarked(shard, offset) || run.undoLeft !== undefined);
   return {
-    ...(halt === undefined ? endOf(parts, run, steps, hasMarks) : failureOf(halt)),
+    ...(halt === undefined ? endOf(parts, run, steps) : failureOf(halt)),
     ...(steps.length > 0 && { steps }),
     ...(isUndone && { isUndoIncomplete: run.undoLeft !== undefined }),
     ...(runs.retries && { attempt: run.attempt + runs.attemptsBefore(run) }),
@@ -42,16 +44,14 @@ export function outcomeOf(parts: Parts, offset: number): AttemptOutcome<unknown>
   };
 }
 
-function endOf(
-  { shard, runs }: Parts,
-  run: RunSnapshot,
-  steps: readonly RunStep[],
-  hasMarks: boolean,
-): AttemptOutcome<unknown> {
+const isMarked = (shard: MemoryShard, run: number): boolean => shard.entries(run).some(({ step }) => isMarking(step!));
+
+function endOf(parts: Parts, run: RunSnapshot, steps: readonly RunStep[]): AttemptOutcome<unknown> {
+  const { shard, runs } = parts;
   const { result, error: text } = shard.detailsOf(run);
   if (run.state === RunState.SUCCEEDED)
     return { outcome: 'succeeded', value: resultValue(result, runs.of(run.run).format) };
-  const own = ownEnding(run, runs.of(run.run).endings.get(run.run), hasMarks, text);
+  const own = ownEnding(parts, run);
   const error = run.undoLeft !== undefined ? new Error(text, { cause: own.error }) : own.error;
   if (run.state === RunState.CANCELLED) return { outcome: 'cancelled', error };
   if (run.state === RunState.TIMED_OUT) return { outcome: 'timed-out', error };
@@ -60,8 +60,10 @@ function endOf(
   return failureOf({ report: isOwnFailure ? own.report : { nonRetryable: true }, error });
 }
 
-/** Why the run has not succeeded, whatever has become of its undoing. `text` is the scheduler's error. */
-function ownEnding(run: RunSnapshot, last: Ending | undefined, hasMarks: boolean, text: string): Ending {
+/** Why the run has not succeeded, whatever has become of its undoing. */
+export function ownEnding({ shard, runs }: Parts, run: RunSnapshot): Ending {
+  const last = runs.of(run.run).endings.get(run.run);
+  const hasMarks = isMarked(shard, run.run);
   const { outcome } = last?.report ?? {};
   if (run.isOverdue && (hasMarks || run.state === RunState.TIMED_OUT))
     return { report: {}, error: new AttemptStopped('timed-out', 'the run has not ended within its finishWithinMs') };
@@ -70,7 +72,7 @@ function ownEnding(run: RunSnapshot, last: Ending | undefined, hasMarks: boolean
       ? last!
       : { report: {}, error: new AttemptStopped('cancelled') };
   const hasFailed = outcome === Outcome.OUTCOME_FAILED || outcome === Outcome.OUTCOME_TIMED_OUT;
-  return hasFailed ? last! : { report: {}, error: new Error(text) };
+  return hasFailed ? last! : { report: {}, error: new Error(shard.detailsOf(run).error) };
 }
 
 function failureOf({ report, error }: Ending): AttemptOutcome<never> {

@@ -8,9 +8,7 @@ import { shown } from '../../base/options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
 import { type DeclaredTask, submissionOf, type TaskArguments } from '../../model/declared-task.js';
-import { runSubmit } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
-import { attemptsDefault } from '../../model/retry-defaults.js';
 import type { ResultValue } from '../../model/tasks.js';
 import type {
   BatchProcessor,
@@ -26,9 +24,10 @@ import { codeOf, type TaskCode } from '../processors/task-code.js';
 import type { BatchTask } from '../task.js';
 import { type AttemptOptions, checkAttemptOptions } from './attempt-options.js';
 import type { AttemptOutcome } from './attempt-outcome.js';
+import { outcomeOf } from './run-ends.js';
 import { testRunOf } from './run-handle.js';
 import { TestCluster } from './test-cluster.js';
-import { ownProcessor, type TestItem } from './tested-run.js';
+import { itemOf, ownProcessor, type TestItem } from './tested-run.js';
 
 type AnyProcessor<A, R, O> =
   | Declaring<JsonProcessor<A, R> | ManagedProcessor<A, R> | FileProcessor | BytesProcessor<R>, 'bytes' | 'batch'>
@@ -105,19 +104,7 @@ export async function runProcessor(
 
 async function itemOfTask(task: DeclaredTask, args: unknown, given: AttemptOptions): Promise<TestItem> {
   const work = await submissionOf(task, args, { labels: given.labels }, given.codec);
-  const ofTask = runSubmit(0, work, undefined, given.codec);
-  const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
-  const options = {
-    app: task.app,
-    processor: task.name,
-    key,
-    timeoutMs,
-    finishWithinMs,
-    attemptsMax,
-    ...given,
-    labels,
-  };
-  return { args: work.arguments, options, ofTask };
+  return itemOf(work, { app: task.app, processor: task.name, ...given });
 }
 
 function itemsOf(items: unknown, { size }: BatchSettings): unknown[] {
@@ -126,7 +113,7 @@ function itemsOf(items: unknown, { size }: BatchSettings): unknown[] {
   throw invalid(`runProcessor got ${got} for a batch processor: give a list of at most ${size} items`);
 }
 
-function runBatch(
+async function runBatch(
   code: TaskCode,
   items: readonly TestItem[],
   options: AttemptOptions,
@@ -134,12 +121,13 @@ function runBatch(
   if (options.drive !== undefined) throw invalid('drive acts on one run, so it is not for a batch: leave it out');
   const cluster = new TestCluster({ ...options, signals: [] }, code.batch);
   const batch = { uses: checkedUses(code.batch!.uses ?? {}) };
-  return cluster.finish(items.map((item) => ({ ...item, code, batch })));
+  await cluster.finish(items.map((item) => ({ ...item, code, batch })));
+  return cluster.runs.own.map((run) => outcomeOf(cluster, run));
 }
 
 async function runAttempt(code: TaskCode, item: TestItem): Promise<AttemptOutcome<unknown>> {
   const cluster = new TestCluster(item.options);
   const { drive } = item.options;
-  const [outcome] = await cluster.finish([{ ...item, code }], drive && ((run) => drive(testRunOf(cluster, run))));
-  return outcome!;
+  await cluster.finish([{ ...item, code }], drive && ((run) => drive(testRunOf(cluster, run))));
+  return outcomeOf(cluster, cluster.runs.own[0]!);
 }

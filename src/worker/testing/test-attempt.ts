@@ -24,6 +24,9 @@ import type { Ending, TestedRun } from './tested-run.js';
 const stopGraceMs = 1_000;
 /** After this many suspensions, waits end within the execution. Otherwise a long loop of waits takes quadratic time. */
 const suspensionsMax = 100;
+/** How long a remote worker's execution stays for work outside steps. Once that was too short, the run stays less. */
+const workMsMax = 3_000;
+const workMsMin = 100;
 /** Without an answer, the execution would keep a timer, and so the test's process, alive. */
 const leaseLost: StoreAnswer = {
   ...{ indexes: [], ids: [], length: 0 },
@@ -51,6 +54,7 @@ export class TestAttempt {
   readonly #parts: AttemptParts;
   readonly #timers: Timer[] = [];
   #payments: AttemptPayments | undefined;
+  #stay: Timer | undefined;
   #isEnding = false;
   /** False once the attempt is reported or abandoned. */
   #isOpen = true;
@@ -120,6 +124,7 @@ export class TestAttempt {
   #close(): void {
     this.#isOpen = false;
     this.attempt.phase = LeasePhase.FORGOTTEN;
+    this.#stay?.cancel();
     for (const timer of this.#timers) timer.cancel();
   }
 
@@ -144,12 +149,16 @@ export class TestAttempt {
       ? { ...attempt.related, caller: runs.idOf(lease.links!.caller!) }
       : withEncodedUpstream(options, tested.format);
     attempt.outputHost = { linkOf: () => this.journal.outputLink(() => this.#isOpen) };
-    const wentOn = (_: unknown, busyMs: number, error?: string): void => this.#parts.wake(lease, busyMs, error);
-    attempt.stepHost = { clock, codec: runs.codec, linkOf: () => this.#link(), wentOn };
+    const wake = (busyMs: number, error?: string): void => this.#parts.wake(lease, busyMs, error);
+    attempt.stepHost = {
+      ...{ clock, codec: runs.codec, linkOf: () => this.#link() },
+      ...{ wentOn: (_, busyMs, error) => wake(busyMs, error), wakerOf: () => wake },
+    };
     const { flow } = attempt;
     // With fixed times, the idempotency keys of steps are the same in each test.
     const originRun = (lease.journal?.originRun ?? lease.run) + runs.shift;
-    flow.start = { ...flow.start, originRun, originMs: 1, stableMs: 1 };
+    const seed = options.remote?.keySeed ?? 1;
+    flow.start = { ...flow.start, originRun, originMs: seed, stableMs: seed };
     return attempt;
   }
 
@@ -159,7 +168,9 @@ export class TestAttempt {
     return {
       store: (steps) => this.#store(steps),
       read: (from) => this.journal.read(from),
-      linger: () => this.#linger(),
+      linger: (_, mayBeAtWork) => this.#linger(mayBeAtWork && attempt.standsIn),
+      // As for a local processor, a throttle begins only with the report.
+      ...(attempt.standsIn && { load: async (place) => this.journal.load(place), throttle: async () => undefined }),
       payments: () => (payments ??= this.#paymentLink()),
       suspend: (known, isReady, awaited) => {
         this.tested.suspensions++;
@@ -173,6 +184,7 @@ export class TestAttempt {
 
   #store(steps: readonly Step[]): Promise<StoreAnswer> {
     this.isLingering = false;
+    this.#stay?.cancel();
     return new Promise((resolve) => {
       try {
         resolve(this.#isOpen ? this.journal.store(steps) : leaseLost);
@@ -182,13 +194,26 @@ export class TestAttempt {
     });
   }
 
-  #linger(): Promise<void> {
+  /** `isAtWork`: the worker has seen a branch that works outside steps. The library can only guess that. */
+  #linger(isAtWork: boolean): Promise<void> {
+    this.#stay?.cancel();
+    if (isAtWork) return this.#stayForWork();
     // A cancelled run has a time limit while it holds a lease, and a payment can end a linger at any time.
     const mustSuspend = this.attempt.flow.start.isCancelled || this.#payments?.isWaiting;
     if (mustSuspend || this.tested.suspensions < suspensionsMax) return Promise.resolve();
     this.isLingering = true;
     this.#parts.decide();
     return new Promise(() => {});
+  }
+
+  #stayForWork(): Promise<void> {
+    const { tested } = this;
+    return new Promise((resolve) => {
+      this.#stay = this.#parts.clock.timer(tested.hasEndlessWork ? workMsMin : workMsMax, () => {
+        tested.hasEndlessWork = true;
+        resolve();
+      });
+    });
   }
 
   #paymentLink(): PaymentLink {

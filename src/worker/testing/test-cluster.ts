@@ -27,10 +27,10 @@ import { PaymentChannel } from '../payments/payment-channel.js';
 import type { Prepare } from '../preparer.js';
 import { preparingWith } from '../processors/computed-settings.js';
 import { type AttemptOptions, hasRetries } from './attempt-options.js';
-import type { AttemptOutcome } from './attempt-outcome.js';
 import { MemoryRelay } from './memory-relay.js';
 import { MemoryShard, testAppId } from './memory-shard.js';
-import { endlessWaits, outcomeOf } from './run-ends.js';
+import type { TestOptions } from './remote-worker.js';
+import { endlessWaits } from './run-ends.js';
 import { type AttemptParts, TestAttempt } from './test-attempt.js';
 import { recordedBatchPayment } from './test-payments.js';
 import { TestRuns, withTestedSettings } from './test-runs.js';
@@ -49,7 +49,7 @@ export class TestCluster implements AttemptParts {
   readonly runs: TestRuns;
   readonly signals: TestSignals;
   readonly channel: PaymentChannel;
-  readonly #options: AttemptOptions;
+  readonly #options: TestOptions;
   readonly #relay: MemoryRelay;
   readonly #prepare: Prepare;
   #preparing = 0;
@@ -70,35 +70,36 @@ export class TestCluster implements AttemptParts {
   #isClosed = false;
 
   /** `batch` is that of the processor under test. */
-  constructor(options: AttemptOptions, batch?: BatchSettings) {
+  constructor(options: TestOptions, batch?: BatchSettings) {
     this.#options = options;
+    const { remote } = options;
     const processors = [...new Set([ownProcessor, ...Object.keys(options.children ?? {})])];
     const declared = declaredTasks(options);
-    const declarations = declared.map(declarationOf);
+    const declarations = remote?.declarations ?? declared.map(declarationOf);
     const tasks = declarations.map(
       (each) => new taskd.TaskDeclaration({ ...withTestedSettings(each, true), schema: '' }),
     );
     const batches = batch ? [{ ...batch, processor: ownProcessor }] : [];
-    this.shard = new MemoryShard(this.clock.wallMs(), { processors, batches, tasks }, (effect) =>
+    this.shard = new MemoryShard(remote?.startMs ?? this.clock.wallMs(), { processors, batches, tasks }, (effect) =>
       this.#perform(effect),
     );
     this.#relay = new MemoryRelay(this.clock, this.shard, () => this.decide());
     this.runs = new TestRuns(this.shard, options, declarations);
-    this.#prepare = preparingWith(this.clock, silentLogger, declared, this.runs.codec);
+    this.#prepare = remote?.prepare ?? preparingWith(this.clock, silentLogger, declared, this.runs.codec);
     this.signals = new TestSignals(this.shard, this.runs, this.clock, options.signals ?? []);
     const send = (_: unknown, requests: taskd.PaymentRequests.$Properties): void => this.#pay(requests);
     const session = { connection: { send }, location: { shard: this.runs.shardNumber }, logTarget: 'memory' };
     this.channel = new PaymentChannel(this.clock, session, () => true);
   }
 
-  /** Submits the runs, calls `drive` with the first, and resolves when all have an outcome. Call this once. */
-  async finish(works: readonly TestWork[], drive?: (run: number) => unknown): Promise<AttemptOutcome<unknown>[]> {
+  /** Submits the runs, calls `drive` with the first, and resolves when all have an outcome: see run-ends.ts. Call this once. */
+  async finish(works: readonly TestWork[], drive?: (run: number) => unknown): Promise<void> {
     const { cancel } = this.#options;
     const { own } = this.runs;
     const onCancel = (): void => {
       for (const run of own) this.cancel(this.runs.latest(run), false);
     };
-    const toEnd = async (): Promise<AttemptOutcome<unknown>[]> => {
+    const toEnd = async (): Promise<void> => {
       this.runs.submit(works);
       this.signals.sendDue();
       this.decide();
@@ -111,10 +112,9 @@ export class TestCluster implements AttemptParts {
       this.#isDriven = false;
       await this.#advances.idle();
       await this.#runToEnd();
-      return own.map((run) => outcomeOf(this, this.runs.latest(run)));
     };
     try {
-      return await new Promise((resolve, reject) => {
+      await new Promise<void>((resolve, reject) => {
         this.#reject = reject;
         toEnd().then(resolve, reject);
       });
@@ -171,7 +171,7 @@ export class TestCluster implements AttemptParts {
       const held = this.#lastHeld === undefined ? undefined : shard.core.views.run(this.#lastHeld)?.waitReason;
       if (held?.code === 'mismatch') throw invalid(`a run would wait forever for ${inEnglish(held)}`);
       if (this.#nextMs === Number.POSITIVE_INFINITY) {
-        const remedy = 'give the wait a timeoutMs, or pass the signal in the option signals';
+        const remedy = 'give the wait a timeout, or pass the signal in the option signals';
         throw invalid(`the processor would wait forever for ${endlessWaits(shard, open)}: ${remedy}`);
       }
       this.#skipTo(this.#nextMs);
@@ -259,7 +259,10 @@ export class TestCluster implements AttemptParts {
     } else if (effect.kind === 'hold') void this.#attempts.get(effect.token)?.attempt.flow.hold();
     else if (effect.kind === 'prepare') this.#answer(effect).catch((error: unknown) => this.fail(error));
     else if (effect.kind === 'payment') this.channel.received([new taskd.PaymentAnswer(effect.answer)]);
-    else if (effect.kind === 'warning') this.runs.of(effect.run).work.options.onLog?.(effect.text);
+    else if (effect.kind === 'warning') {
+      this.runs.of(effect.run).work.options.onLog?.(effect.text);
+      this.#options.remote?.warned(effect.text);
+    }
   }
 
   async #answer(effect: PrepareEffect): Promise<void> {
@@ -304,8 +307,10 @@ export class TestCluster implements AttemptParts {
     }
   }
 
-  ended(ended: TestAttempt, ending: Ending): void {
+  ended(ended: TestAttempt, how: Ending): void {
     const { lease, tested, attempt } = ended;
+    const ending = { ...how, token: lease.token };
+    this.#options.remote?.ended(ended, ending.report);
     this.#attempts.delete(lease.token);
     this.#guarded(() => tested.note(lease.run, ending, attempt));
     if (attempt.leftOff?.step) this.#lastHeld = lease.run;

@@ -10,7 +10,7 @@ import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../roles/scheduler/core/owner/decisions/effects.js';
 import type { OutputLink } from '../output/output-link.js';
-import type { JournalPage, Refusal, Step, StoreAnswer } from '../steps/journal-link.js';
+import type { JournalPage, LoadedValue, Refusal, Step, StoreAnswer, ValuePlace } from '../steps/journal-link.js';
 import { plainEntry } from '../steps/session-steps.js';
 import { childShardOf } from './memory-relay.js';
 import { type MemoryShard, testAppId } from './memory-shard.js';
@@ -56,6 +56,11 @@ export class TestJournal {
     return this.#parts.shard.core.views.journal(this.#lease.run, 0, 0)!.length;
   }
 
+  /** The offset of the signal that has closed this wait. The execution must have read that. */
+  signalOf(wait: number): number {
+    return this.#closers.get(wait)!;
+  }
+
   tell(): void {
     this.#told = this.#length;
     this.#answerRead();
@@ -77,8 +82,8 @@ export class TestJournal {
     for (const [i, id] of ids.entries()) {
       const [step, child] = [given[i]!, children[i]];
       if (child) runs.add(id, child);
-      if (step.repliesTo != null)
-        this.#tested.replies.push({ signal: this.#closers.get(step.repliesTo)!, reply: step });
+      this.#tested.work.options.remote?.stored(this.#tested, step);
+      if (step.repliesTo != null) this.#tested.replies.push({ signal: this.signalOf(step.repliesTo), reply: step });
     }
     this.#sequence += indexes.length;
     this.#told = Math.max(this.#told, (indexes.at(-1) ?? -1) + 1);
@@ -120,11 +125,17 @@ export class TestJournal {
     resolve({ entries, length: this.#told });
   }
 
+  load({ index }: ValuePlace): LoadedValue {
+    const { shard } = this.#parts;
+    return { value: shard.read(shard.core.views.journal(this.#lease.run, index, 1)!.entries[0]!).step!.value! };
+  }
+
   /** `isOpen` is false once the attempt may store nothing more. */
   outputLink(isOpen: () => boolean): OutputLink {
     const { shard, runs } = this.#parts;
     const { outputs } = shard.core;
     const lease = new taskd.LeaseOutput({ ...this.#lease, hasCodec: runs.codec !== undefined });
+    const { onOutput, remote } = this.#tested.work.options;
     let refusal: Refusal | undefined;
     const add = (value: OutputValue): void => {
       if (refusal !== undefined || !isOpen()) return;
@@ -135,12 +146,17 @@ export class TestJournal {
       shard.write([{ type: taskd.RecordType.RUN_OUTPUT, value: taskd.RunOutput.encode(plan.record).finish() }]);
       this.#parts.decide();
       for (const { value: bytes, step, passage } of plan.part?.output?.values ?? [])
-        this.#tested.work.options.onOutput?.(resultValue(bytes!, this.#tested.format), {
+        onOutput?.(remote ? bytes : resultValue(bytes!, this.#tested.format), {
           ...(step && { step }),
           passage: passage!,
         });
     };
     const flush = async () => ({ roomBytes: outputs.answer(lease, {}).roomBytes!, ...(refusal && { refusal }) });
-    return { add, flush };
+    const storeAt: OutputLink['storeAt'] = (from, values) => {
+      [lease.from, refusal] = [from, undefined];
+      for (const value of values) add(value);
+      return flush();
+    };
+    return { add, flush, storeAt };
   }
 }

@@ -21,7 +21,8 @@ export class TestSignals {
   readonly #clock: Clock;
   /** The next one is the last. */
   readonly #planned: (Numbered & { readonly atMs: number })[];
-  #count = 0;
+  /** The index of the next signal. */
+  count = 0;
 
   constructor(shard: MemoryShard, runs: TestRuns, clock: Clock, planned: readonly TestSignal[]) {
     this.#shard = shard;
@@ -54,7 +55,7 @@ export class TestSignals {
   }
 
   #numbered({ name, value, about }: TestSignal, idempotencyKey?: string): Numbered {
-    const index = this.#count++;
+    const index = this.count++;
     const sources = { clock: this.#clock, codec: this.#runs.codec };
     return { index, fields: signalMessage(sources, '', name, value, { about, idempotencyKey }).fields };
   }

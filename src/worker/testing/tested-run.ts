@@ -2,7 +2,7 @@
 
 import { invalid } from '../../base/errors.js';
 import { formatOf, isTask } from '../../model/declared-task.js';
-import { runSubmit } from '../../model/job-definition.js';
+import { runSubmit, type Submission } from '../../model/job-definition.js';
 import { encodePayload, type PayloadFormat } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import { catalogue, periodMsMax } from '../../model/setting-catalogue.js';
@@ -14,8 +14,9 @@ import type { Processor } from '../processors/processor.js';
 import { stepDefaultsOf } from '../processors/step-defaults.js';
 import { codeOf, type TaskCode } from '../processors/task-code.js';
 import type { Step, Uses } from '../steps/journal-link.js';
-import { type AttemptOptions, hasRetries } from './attempt-options.js';
+import { hasRetries } from './attempt-options.js';
 import { testAppId } from './memory-shard.js';
+import type { TestOptions } from './remote-worker.js';
 import { PaymentRecord } from './test-payments.js';
 
 /** The name under which the scheduler knows the processor of the test's own runs. */
@@ -28,9 +29,16 @@ const throttlesMax = 1_000;
 /** A run that `runProcessor` submits. */
 export interface TestItem {
   readonly args: unknown;
-  readonly options: AttemptOptions;
+  readonly options: TestOptions;
   /** For a task: what a client would submit. */
   readonly ofTask?: taskd.RunSubmit.$Properties;
+}
+
+/** Gives the options the settings of what a client would submit. */
+export function itemOf(work: Submission, given: TestOptions): TestItem {
+  const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
+  const options = { key, timeoutMs, finishWithinMs, attemptsMax, ...given, labels };
+  return { args: work.arguments, options, ofTask: runSubmit(0, work, undefined, given.codec) };
 }
 
 export interface TestWork extends TestItem {
@@ -43,6 +51,8 @@ export interface TestWork extends TestItem {
 export interface Ending {
   readonly report: Report;
   readonly error?: unknown;
+  /** The lease token of the execution. Absent if the scheduler has ended the run. */
+  readonly token?: number;
 }
 
 /** One object serves a run, its replays, and the runs that its signals start. */
@@ -59,27 +69,30 @@ export class TestedRun {
   /** The failure or throttle that is the test's outcome, although the run could go on. */
   halt: Ending | undefined;
   suspensions = 0;
+  /** True once an execution has stayed for `workMsMax`. */
+  hasEndlessWork = false;
   #throttles = 0;
   #restarts = 0;
 
   constructor(work: TestWork, key?: string) {
     this.work = work;
-    this.processor = inlineProcessor(work.options.processor ?? ownProcessor, work.code, work.options);
+    const { processor: name = ownProcessor, remote } = work.options;
+    this.processor = remote?.processorOf(name) ?? inlineProcessor(name, work.code, work.options);
     this.key = key;
   }
 
-  /** Throws INVALID if `options.children` lacks the call's processor. */
+  /** Throws INVALID if `options.children` lacks the call's processor. A remote worker finds that out itself. */
   static childOf(caller: TestedRun, call: Step, timeoutMs: number): TestedRun {
-    const { children = {}, codec, middleware = [], app = 'test' } = caller.work.options;
+    const { children = {}, codec, middleware = [], app = 'test', remote } = caller.work.options;
     const { processor: name } = call.child as taskd.RunSubmit;
-    if (!Object.hasOwn(children, name)) {
+    if (!Object.hasOwn(children, name) && remote === undefined) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
     }
     const given = children[name];
     const isCode = isTask(given) || typeof given === 'function' || typeof Object(given).run === 'function';
     const code = codeOf(name, isCode ? given : () => given);
     const options = {
-      ...{ processor: name, app: call.app || app, children, middleware, timeoutMs },
+      ...{ processor: name, app: call.app || app, children, middleware, timeoutMs, remote },
       ...(codec && { codec }),
       ...stepDefaultsOf(caller.work.options),
     };

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from ._costs import checked_uses
 from ._errors import InvalidRequest
 from ._lease import BatchLease, Lease
-from ._model import Duration, seconds
+from ._model import Duration, Json, milliseconds, seconds
 
 
 @dataclass(frozen=True)
@@ -25,6 +25,11 @@ class Batch:
         if seconds(self.wait) < 0:
             raise InvalidRequest(f"the wait of a batch is {self.wait!r}: give a duration from 0")
         object.__setattr__(self, "uses", checked_uses(self.uses) or None)
+
+
+def batch_fields(batch: Batch) -> Json:
+    """The settings as a worker's login has them."""
+    return {"size": batch.size, "waitMs": milliseconds(batch.wait)} | ({"uses": batch.uses} if batch.uses else {})
 
 
 def checked_batch(batch: object) -> Batch | None:

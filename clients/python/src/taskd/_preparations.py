@@ -47,19 +47,19 @@ async def answer_preparations(http: AsyncHttp, session: Session, tasks: Mapping[
 def _in_thread(tasks: Mapping[str, Task[..., Any]], requests: list[Json]) -> asyncio.Future[list[Json]]:
     def answer_all() -> list[Json]:
         with django.tended_connections():
-            return [{"id": each["id"], **_answer(tasks[each["processor"]], each)} for each in requests]
+            return [answer_preparation(tasks[each["processor"]], each) for each in requests]
 
     return asyncio.wrap_future(start_daemon("taskd preparations", answer_all))
 
 
-def _answer(task: Task[..., Any], request: Json) -> Json:
+def answer_preparation(task: Task[..., Any], request: Json) -> Json:
     try:
         bound = task.bind(Payload.of(request, "arguments"))
     except BaseException as error:  # also SystemExit, which would end the worker
         doing = f"the check of the arguments of task {task.name!r}"
         logger.warning("%s has failed", doing, exc_info=error)
-        return {"refusal": f"{doing} has failed: {_text_of(error)}"}
-    answer: Json = {"failures": {}}
+        return {"id": request["id"], "refusal": f"{doing} has failed: {_text_of(error)}"}
+    answer: Json = {"id": request["id"], "failures": {}}
     for name in request["settings"]:
         try:
             option = "idempotency_key" if name == "idempotencyKey" else name

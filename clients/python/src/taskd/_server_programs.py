@@ -1,7 +1,9 @@
 """Finds the server's programs, in the wheel `taskd-server` or in the npm package, and a Node.js to run them."""
 
 import importlib.util
+import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -11,9 +13,15 @@ from pathlib import Path
 from typing import Literal, NoReturn
 
 from ._errors import TaskdError
+from ._version import __version__
 
 TEST_SERVER = "build/bundle/embedded/test-server.js"
+_KIT_SERVER = "bin/kit-server.cjs"
 _INSTALL = "install the server's wheel by its path (see docs/install.md)"
+
+
+class ServerMissing(TaskdError):
+    """No server is installed that this package can start."""
 
 
 def run(program: Literal["taskd", "taskctl"], arguments: Sequence[str]) -> NoReturn:
@@ -27,6 +35,24 @@ def run(program: Literal["taskd", "taskctl"], arguments: Sequence[str]) -> NoRet
     os.execv(node, command)
 
 
+def kit_server_command() -> list[str]:
+    """The command of the scheduler for `run_processor`. Its messages may change with each release."""
+    try:
+        node, package = find()
+    except ServerMissing as error:
+        raise ServerMissing(f"this test needs taskd's scheduler, but {error}") from None
+    version = json.loads((package / "package.json").read_bytes())["version"]
+    if _release_of(version) != _release_of(__version__) or not (package / _KIT_SERVER).is_file():
+        cause = f"this test needs the scheduler of taskd {__version__}, but {package} has another one ({version})"
+        raise ServerMissing(f"{cause}: install the client and the server of the same release")
+    return [node, str(package / _KIT_SERVER)]
+
+
+def _release_of(version: str) -> list[str]:
+    """npm and pip write the suffix of a prerelease differently."""
+    return re.findall(r"\d+", version)[:3]
+
+
 def find() -> tuple[str, Path]:
     """Returns the path of Node.js, and the folder of the npm package."""
     wheel = _in_module("taskd_server", "taskd")
@@ -36,7 +62,7 @@ def find() -> tuple[str, Path]:
     # pip has checked the version of its own Node.js, but only for the wheel.
     node = (from_pip or on_path) if package == wheel else (on_path or from_pip)
     if node is None:
-        raise TaskdError(f"the server in {package} needs Node.js: put `node` on the PATH, or {_INSTALL}")
+        raise ServerMissing(f"the server in {package} needs Node.js: put `node` on the PATH, or {_INSTALL}")
     return str(node), package.resolve()
 
 
@@ -53,7 +79,7 @@ def _find_package(wheel: Path | None) -> Path:
     for each in packages:
         if (each / TEST_SERVER).is_file():
             return each
-    raise TaskdError(problem)
+    raise ServerMissing(problem)
 
 
 def _in_module(module: str, name: str) -> Path | None:

@@ -11,7 +11,7 @@ from concurrent.futures import Future
 from typing import Any, Concatenate, Literal, Self, Unpack, overload
 
 from ._background import Block, StartNotices, run_loop
-from ._batch import Batch, checked_batch
+from ._batch import Batch, batch_fields, checked_batch
 from ._declarations import with_fitting_schemas
 from ._errors import InvalidRequest, TaskdError
 from ._events import IN_CHILDREN, Event, Listener, Listeners
@@ -430,15 +430,8 @@ class Worker:
             profile["jobSet"] = self._job_set
         for task in self.tasks:
             _warn_of_small_batches(task)
-        if batches := {name: each.batch for name, each in self._processors.items() if each.batch}:
-            profile["batches"] = {
-                name: {
-                    "size": each.size,
-                    "waitMs": milliseconds(each.wait),
-                    **({"uses": each.uses} if each.uses else {}),
-                }
-                for name, each in batches.items()
-            }
+        if batches := {name: batch_fields(each.batch) for name, each in self._processors.items() if each.batch}:
+            profile["batches"] = batches
         return profile
 
     async def _work(self, profile: Json) -> None:

@@ -32,6 +32,7 @@ from .._origins import FROM_TASK, inherited
 from .._outbox.checks import check_run
 from .._outbox.table import new_row
 from .._payloads import Payload
+from .._server_programs import ServerMissing
 from .._submissions import body_of
 from ._discovery import import_task
 from ._frameworks import RUN_OPTIONS, Framework, framework_of, frameworks, is_task
@@ -315,7 +316,11 @@ class TaskdBackend(_Backend):
 
 
 class ImmediateBackend(_Backend):
-    """For tests: makes one attempt inside `enqueue`. Unlike Django's own, it has taskd's options, values and steps."""
+    """For tests: makes one attempt inside `enqueue`. Unlike Django's own, it has taskd's options, values and steps.
+
+    A task needs no server until its first step, wait, call, status or restart. From there on it needs the server's
+    wheel, as `run_processor` does.
+    """
 
     _waits_by_default = False
 
@@ -330,7 +335,7 @@ class ImmediateBackend(_Backend):
         return result
 
     def _execute(self, result: TaskResult, arguments: Payload) -> None:
-        from ..testing import arun_processor, run_processor
+        from ..testing._immediate import arun_now, run_now
 
         values = []
 
@@ -347,11 +352,11 @@ class ImmediateBackend(_Backend):
         middleware = [guard_steps, *map(import_string, self.options.get("middleware", ()))]
         try:
             if iscoroutinefunction(result.task.func):
-                async_to_sync(arun_processor)(awaiting, labels=labels, middleware=middleware)
+                async_to_sync(arun_now)(awaiting, labels=labels, middleware=middleware)
             else:
-                run_processor(plain, labels=labels, middleware=middleware)
+                run_now(plain, labels=labels, middleware=middleware)
         except (Exception, SystemExit) as error:
-            if throttled_in(cause_of(error)):
+            if isinstance(error, ServerMissing) or throttled_in(cause_of(error)):
                 raise
             send_finished(result, "failed", error, is_final=True)
         else:

@@ -20,7 +20,7 @@ from .._middleware import Middleware
 from .._model import Json
 from .._processor import Processor
 from .._threads import Threads
-from ._memory import entry_in
+from .._turns import entry_name, list_entry
 
 _SAMPLES_MAX = 20
 _TRIES_MAX = 16
@@ -144,7 +144,9 @@ class _DryLease(Lease):
 
     def _stored(self, operation: str, body: Json) -> Json:
         index, self._entries = self._entries, self._entries + 1
-        name = entry_in(body)
+        name = (
+            list_entry(body["number"]) if "names" in body else entry_name(body.get("name", ""), body.get("number", 1))
+        )
         kind = {"sleeps": "sleep", "waits": "waitFor", "calls": "call"}.get(operation, "step")
         state = "waiting" if kind != "step" else "failed" if "error" in body else "succeeded"
         return {**body, "name": name, "kind": kind, "state": state, "value": None, "index": index, "place": index}

@@ -10,10 +10,15 @@ import { outlastsCancel } from '../tables/relations/compensations.js';
 /** Returns a sentence that names them, or ''. child-work.ts names the open calls. */
 export function cutOffSteps(journal: ReadonlyJournal, rules: number): string {
   if (journal.marks === undefined || rules < replayRulesCancels) return '';
-  const waits = [...(journal.waits?.values() ?? [])].filter((wait) => outlastsCancel(wait, rules));
-  const text = named([...stepsAwaitingRetry(journal), ...waits], (names) => `cut off: ${names}`);
+  const text = named(unfinishedSteps(journal, rules), (names) => `cut off: ${names}`);
   // The wait is over, but no code has gone on from it.
   return text === '' && journal.isLimitStopped ? 'cut off: the steps after a wait with cancellable: false' : text;
+}
+
+export function unfinishedSteps(journal: ReadonlyJournal, rules: number): { readonly name: string }[] {
+  if (journal.marks === undefined) return [];
+  const waits = [...(journal.waits?.values() ?? [])].filter((wait) => outlastsCancel(wait, rules));
+  return [...stepsAwaitingRetry(journal), ...waits];
 }
 
 /** The steps without a mark whose last entry is a RETRY. Its wait is still open, or its time has closed it. */

@@ -30,6 +30,7 @@ import type { JobStats } from '../tables/ended/run-stats.js';
 import { type Timeline, timelineOf } from '../tables/ended/timeline.js';
 import { hasLiveRuns } from '../tables/gates/limit-changes.js';
 import type { Job } from '../tables/jobs/job-table.js';
+import type { ReadonlyJournal } from '../tables/journals/journal.js';
 import type { Receipt } from '../tables/journals/receipts.js';
 import type { Verdict } from '../tables/log/verdicts.js';
 import type { PartGroup } from '../tables/relations/part-group.js';
@@ -216,6 +217,12 @@ export class Views {
 
   journal(id: number, from: number, max: number): JournalView | undefined {
     return journalView(this.#state, id, from, max);
+  }
+
+  /** For the test kits. Not a copy: read it before the next record is replayed. */
+  wholeJournal(id: number): ReadonlyJournal | undefined {
+    const { journals } = this.#state;
+    return journals.of(journals.rowFor(id));
   }
 
   /** What the run's next dispatch would say about its journal. Undefined if it has none, or has ended. */

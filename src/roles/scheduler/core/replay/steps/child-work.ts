@@ -26,14 +26,23 @@ export function hasUndos({ marks, leftCalls }: ReadonlyJournal): boolean {
 }
 
 /**
- * Names the work of its children that a run without success leaves. One that declares no undo keeps theirs, as its own.
+ * The calls whose work a run without success leaves. One that declares no undo keeps theirs, as its own.
  * `isCutOff`: its undoing has not waited for them, so it never learns how they end.
  */
-export function leftByChildren(journal: ReadonlyJournal, isCutOff: boolean): string[] {
+export function callsLeft(
+  journal: ReadonlyJournal,
+  isCutOff: boolean,
+): Record<'incomplete' | 'undoable', readonly { readonly name: string }[]> {
   const { marks, leftCalls = [] } = journal;
   const open = isCutOff && marks !== undefined ? openCalls(journal).filter(({ name }) => !marks.has(name)) : [];
   const incomplete = [...leftCalls.filter(({ isIncomplete }) => isIncomplete), ...open];
   const undoable = marks === undefined ? [] : leftCalls.filter(({ isIncomplete }) => !isIncomplete);
+  return { incomplete, undoable };
+}
+
+/** Like `callsLeft`, as sentences. */
+export function leftByChildren(journal: ReadonlyJournal, isCutOff: boolean): string[] {
+  const { incomplete, undoable } = callsLeft(journal, isCutOff);
   return [
     named(incomplete, (names) => `the outcome of ${names} is unknown`),
     named(undoable, (names) => `the child of ${names} is not undone: give the call an undo, or keep: true`),

@@ -8,7 +8,7 @@
 import { replayRulesMailbox } from '../../../../../model/replay-rules.js';
 import { inboxSignalsMax, stepBytesMax } from '../../../../../model/steps.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
-import type { Journal, Signal } from '../../tables/journals/journal.js';
+import type { Journal, ReadonlyJournal, Signal } from '../../tables/journals/journal.js';
 import { deadConversationRefusal } from '../../tables/relations/dead-conversations.js';
 import type { Tables } from '../../tables/shard-state.js';
 import type { Submit } from './signals.js';
@@ -101,7 +101,8 @@ export class UnreadSignals {
   }
 }
 
-function sorted(journal: Journal, told: taskd.SignalsRead | undefined): Sorted {
+/** Says which signals the run's code has read. `told` is from the report of a success or a restart. */
+export function sorted(journal: ReadonlyJournal, told: taskd.SignalsRead | undefined): Sorted {
   const lists: Sorted = { read: [], lost: [], waiting: [...(journal.inbox ?? [])] };
   if (journal.taken === undefined) return lists;
   const known = told?.knownEntries ?? journal.leasedEntries ?? journal.length;
