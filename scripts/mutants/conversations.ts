@@ -2,7 +2,6 @@ import type { MutantList } from './mutant.js';
 import { among } from './together.js';
 
 const core = 'roles/scheduler/core';
-const execution = 'worker/steps/execution-core.js';
 
 /** The rules of flows that hold a conversation. */
 export const conversationMutants: readonly MutantList[] = [
@@ -17,9 +16,9 @@ export const conversationMutants: readonly MutantList[] = [
     'true',
   ]),
   among(['conversations'], 'a wait is cancelled again after its signal was set aside', [
-    execution,
-    "slot?.kind === 'call'",
-    'slot !== undefined',
+    'model/journal/journal-reader.js',
+    "cancelled?.kind === 'call'",
+    'cancelled !== undefined',
   ]),
   among(['conversations'], 'a replay opens a wait again whose cancel it drops', [
     `${core}/replay/steps/handover.js`,
@@ -27,7 +26,7 @@ export const conversationMutants: readonly MutantList[] = [
     'false',
   ]),
   among(['conversations'], 'a replay drops the cancels that have followed a failure', [
-    'model/flow-rules.js',
+    'model/journal/redo.js',
     '|| isReaction(step)',
     '',
   ]),
@@ -53,7 +52,7 @@ export const conversationMutants: readonly MutantList[] = [
   ]),
   among(['conversations'], 'a restart waits for children', [
     'worker/steps/restart-children.js',
-    'core.isHalfway',
+    'core.hasOldRules',
     'true',
   ]),
   among(['conversations'], "a child's uncaught failure stops a restart", [
@@ -66,5 +65,5 @@ export const conversationMutants: readonly MutantList[] = [
     'taken?.[0] === undefined',
     'true',
   ]),
-  among(['conversations'], 'now is a stored time', ['worker/steps/asks.js', 'slot.appendMs ?? ', '']),
+  among(['conversations'], 'now is a stored time', ['worker/steps/asks.js', 'slot.stored.lastMs || ', '']),
 ].map((list) => ({ ...list, subject: 'conversations', seeds: 80 }));

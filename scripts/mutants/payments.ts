@@ -50,9 +50,9 @@ export const paymentMutants: readonly MutantList[] = [
     '',
   ]),
   among(['step uses'], 'each try pays', [
-    'worker/steps/execution-core.js',
-    'each.pays && each.payment === undefined',
-    'each.pays && each.payment === undefined && each.failedTries === 0',
+    'worker/steps/core/beginnings.js',
+    'each.payment === undefined',
+    'each.payment === undefined && each.failedTries === 0',
   ]),
   among(['parallel steps'], 'a lease that pays for a step waits for room', [
     ledger,

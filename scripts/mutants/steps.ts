@@ -1,7 +1,8 @@
 import type { MutantList } from './mutant.js';
 
 const scheduler = 'roles/scheduler/core';
-const core = 'worker/steps/execution-core.js';
+const core = 'worker/steps/core/execution-core.js';
+const table = 'worker/steps/core/slot-table.js';
 
 /** The rules of durable steps. */
 export const stepsMutants: MutantList = {
@@ -11,25 +12,29 @@ export const stepsMutants: MutantList = {
   mutants: [
     {
       name: 'no step begins before the journal was read',
-      edits: [[core, 'return this.known >= this.#start.length;', 'return true;']],
+      edits: [[core, 'return this.feed.known >= this.#start.length;', 'return true;']],
     },
     {
       name: 'outcomes are handed out in the order of the journal',
       edits: [
-        ['model/flow-rules.js', 'if (afterEntries == null)', 'if (afterEntries == null) return -index; if (false)'],
+        [
+          'model/journal/stored-step.js',
+          'if (afterEntries == null)',
+          'if (afterEntries == null) return -index; if (false)',
+        ],
       ],
     },
     {
       name: 'a caught failure is stored before the next step',
-      edits: [[core, 'this.#caught.push(outcome);', ';']],
+      edits: [[table, 'if (slot.unstoredEnd)', 'if (false)']],
     },
     {
       name: 'the answer of patched is stored',
-      edits: [[core, 'this.#caught.push(slot.outcome);', '']],
+      edits: [[table, 'this.#uncommitted.push(slot.outcome);', '']],
     },
     {
       name: 'patched is false for a run that has passed its place',
-      edits: [[core, '!hasPassed(this.#start, this.#position, this.#slots.values(), this.isPrompt)', 'true']],
+      edits: [[core, '!this.trail.hasPassed(this.#isPrompt)', 'true']],
     },
     {
       name: 'a further wait of a name takes the next signal of that name',

@@ -79,6 +79,10 @@ export class Marks {
     return typeof nameOrId === 'string' ? this.#byName.has(nameOrId) : this.#byId.has(nameOrId);
   }
 
+  of(name: string): Readonly<Mark> | undefined {
+    return this.#byName.get(name);
+  }
+
   values(): IterableIterator<Readonly<Mark>> {
     return this.#byId.values();
   }

@@ -10,7 +10,7 @@
  *
  * The code's return is a request too, but it waits only for that step, and for the true patches after the latest outcome.
  *
- * What is *aside* is never held back, need not be asked for, and is no latest outcome: see `Step.is_catch_up`.
+ * What *catches up* is never held back, need not be asked for, and is no latest outcome: see `isCatchUp`.
  */
 import { crc32 } from '../base/crc32.js';
 import { taskd } from '../net/wire/generated/messages.js';
@@ -34,14 +34,14 @@ export const patchPrefix = 'taskd.patched ';
 /** The name under which code that has returned, or restarts, asks whether it may end. It gets no entry. */
 export const returnName = 'taskd.return';
 
-export const isCatchUp = ({ isCatchUp, isStatus, repliesTo }: Step): boolean =>
-  !!(isCatchUp || isStatus) || repliesTo != null;
-
 /** True if later code must ask for the name of this entry, if that is checked. */
 function isWork({ kind, insteadOf, isOwnCancel }: Step): boolean {
   if (isOwnCancel && (insteadOf === StepKind.STEP_KIND_SLEEP || insteadOf === StepKind.STEP_KIND_WAIT)) return false;
   return kind === StepKind.STEP_KIND_RESULT || kind === StepKind.STEP_KIND_FAILURE || kind === StepKind.STEP_KIND_CALL;
 }
+
+const isSkippedPatch = (name: string, index: number, latest: number): boolean =>
+  index > latest && name.startsWith(patchPrefix);
 
 /** The mismatch of code that waits for `awaited` where the run has taken another signal. */
 export function waitMismatch(awaited: readonly string[], taken: string): { step: string; missing: string } {
@@ -89,7 +89,7 @@ export class PastCheck {
     for (const hash of this.#past.underWay ?? []) this.#listed.add(hash);
   }
 
-  /** The code has come to this name. `mayBeNew`: it has no entry, and is not aside. `latest` is the place of its latest outcome. */
+  /** The code has come to this name. `mayBeNew`: it has no entry, and doesn't catch up. `latest` is the place of its latest outcome. */
   asked(name: string, mayBeNew: boolean, latest: number): void {
     if (this.#unasked.size > 0) this.#unasked.delete(name);
     if (name === returnName) this.#returned(latest);
@@ -104,10 +104,15 @@ export class PastCheck {
   }
 
   #returned(latest: number): void {
-    const isSkipped = (name: string, index: number): boolean => index > latest && name.startsWith(patchPrefix);
-    if (![...this.#unasked].some(([name, index]) => isSkipped(name, index) || this.#lacksPatch(name))) return;
-    this.#keepUnasked(isSkipped);
+    if (!this.wouldHoldReturn([], latest)) return;
+    this.#keepUnasked((name, index) => isSkippedPatch(name, index, latest));
     this.#held.add(returnName);
+  }
+
+  /** True if code that has also come to the names in `asked` may not return. A cancelled run checks nothing else. */
+  wouldHoldReturn(asked: Iterable<string>, latest: number): boolean {
+    for (const name of asked) this.#unasked.delete(name);
+    return [...this.#unasked].some(([name, index]) => isSkippedPatch(name, index, latest) || this.#lacksPatch(name));
   }
 
   #keepUnasked(isKept: (name: string, index: number) => boolean): void {
@@ -146,7 +151,7 @@ export class PastCheck {
     return { step: this.#held.values().next().value!, missing: this.#unasked.keys().next().value! };
   }
 
-  /** Completes an entry that is about to be stored, and that is not aside. */
+  /** Completes an entry that is about to be stored, and that doesn't catch up. */
   storing(step: Step): void {
     this.#unlisted.delete(step.name!);
     step.isChecked = true;

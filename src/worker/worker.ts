@@ -70,6 +70,7 @@ export type {
   CatchUpOption,
   ChildRun,
   SignalMessage,
+  SleepOptions,
   StepInfo,
   StepOptions,
   StepValue,

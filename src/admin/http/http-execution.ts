@@ -1,5 +1,5 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
-import type { Redo } from '../../model/flow-rules.js';
+import type { Redo } from '../../model/journal/redo.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { elapse, orAfter } from '../../runtime/waiting.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
@@ -10,18 +10,12 @@ import type { Step, Uses, ValuePlace } from '../../worker/steps/journal-link.js'
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpLinger } from './http-linger.js';
 import type { TryEnd } from './http-marks.js';
-import {
-  type FailureFacts,
-  HttpSteps,
-  type MarkedTry,
-  type NamedStep,
-  type StepRequest,
-  type ToldStep,
-} from './http-steps.js';
+import { type FailureFacts, HttpSteps, type MarkedTry, type NamedStep, type StepRequest } from './http-steps.js';
 import { HttpValues } from './http-values.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
 import { StepPermits } from './step-permits.js';
+import type { ToldStep } from './told-steps.js';
 
 /** How long a request for changes is held. */
 const changesMsMax = 5_000;

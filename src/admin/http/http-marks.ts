@@ -1,8 +1,10 @@
-import { isMarking, MarkState, Marks } from '../../model/marks.js';
-import { isMarkEntry, lateTryEnd } from '../../model/step-kinds.js';
+import type { Step } from '../../model/journal/entry.js';
+import type { JournalReader } from '../../model/journal/journal-reader.js';
+import type { StoredStep } from '../../model/journal/stored-step.js';
+import { isMarking, MarkState } from '../../model/marks.js';
+import { undoName } from '../../model/step-keys.js';
+import { lateTryEnd } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
-import type { Step } from '../../worker/steps/journal-link.js';
-import { undoName } from '../../worker/steps/step-keys.js';
 
 const { StepKind } = taskd;
 
@@ -18,24 +20,12 @@ export interface OpenUndo {
  */
 export type TryEnd = 'no effect' | 'unknown' | 'late' | 'late try ended';
 
-interface MarkedStep {
-  readonly name: string;
-  /** The id of its first entry. */
-  readonly id: number;
-  /** The idempotency key of its first try. Undefined for a call. */
-  readonly key: string | undefined;
-  /** The index of the last entry about its tries, and whether that is a MARK. */
-  lastIndex: number;
-  isMarked: boolean;
-}
-
-/** The marks in the journal of one execution by an HTTP worker, and the marked tries of that execution. */
+/** The marked tries of one execution by an HTTP worker, and the undos that it must execute. */
 export class HttpMarks {
-  readonly #ledger = new Marks();
-  readonly #byName = new Map<string, MarkedStep>();
-  readonly #byUndoName = new Map<string, MarkedStep>();
-  /** The MARK and UNMARK entries, by id. */
-  readonly #entries = new Map<number, Step>();
+  readonly #journal: JournalReader;
+  readonly #byUndoName = new Map<string, StoredStep>();
+  /** For each step with an undo: the index of the last entry about its tries. */
+  readonly #lastIndexes = new Map<string, number>();
   /** The steps with a try that this execution has marked, and has not ended. */
   readonly #trying = new Set<string>();
   /** The steps with a try in this execution whose outcome is unknown. */
@@ -45,30 +35,20 @@ export class HttpMarks {
   /** The index of the latest entry with `Step.ends_late_try`. */
   lateEndIndex = -1;
 
-  /** Call this for each entry of the journal, in order. `isOwn`: this execution has stored it. */
-  note(id: number, step: Step, index: number, isOwn: boolean): void {
-    if (step.closes != null) {
-      if (step.kind === StepKind.STEP_KIND_RESULT) this.#ledger.childEnded(step.closes, { outcome: 'succeeded' });
-      return;
-    }
-    const name = step.name!;
-    if (isMarking(step) && !this.#byName.has(name)) {
-      const marked = { name, id, key: step.idempotencyKey || undefined, lastIndex: index, isMarked: false };
-      this.#byName.set(name, marked);
-      this.#byUndoName.set(undoName(name), marked);
-    }
-    this.#ledger.stored(step, id);
-    if (isMarkEntry(step)) this.#entries.set(id, step);
-    const marked = this.#byName.get(name);
-    if (marked === undefined || step.isCancel) return;
+  constructor(journal: JournalReader) {
+    this.#journal = journal;
+  }
+
+  /** Call this for each entry that the journal has got. `isOwn`: this execution has stored it. */
+  note(step: Step, index: number, isOwn: boolean): void {
+    const stored = step.closes == null ? this.#journal.steps.get(step.name!) : undefined;
+    if (!stored?.hasUndo || step.isCancel || step.kind === StepKind.STEP_KIND_CANCEL) return;
+    const { name } = stored;
+    if (isMarking(step) && !this.#lastIndexes.has(name)) this.#byUndoName.set(undoName(name), stored);
     if (isOwn && (step.isLate || step.endsLateTry)) this.#countLate(name, step.isLate ? 1 : -1);
-    if (step.endsLateTry) {
-      this.lateEndIndex = index;
-      return;
-    }
-    marked.lastIndex = index;
-    marked.isMarked = step.kind === StepKind.STEP_KIND_MARK;
-    if (!marked.isMarked) this.#trying.delete(name);
+    if (step.endsLateTry) this.lateEndIndex = index;
+    else this.#lastIndexes.set(name, index);
+    if (step.kind !== StepKind.STEP_KIND_MARK && !step.endsLateTry) this.#trying.delete(name);
   }
 
   #countLate(name: string, change: number): void {
@@ -77,28 +57,28 @@ export class HttpMarks {
     else this.#late.delete(name);
   }
 
-  /** True if the function of a late try of this step still executes. Without `name`, of any step. */
-  hasLateTry(name?: string): boolean {
-    return name === undefined ? this.#late.size > 0 : this.#late.has(name);
+  /** True if the function of a late try still executes. */
+  get hasLateTry(): boolean {
+    return this.#late.size > 0;
   }
 
-  of(name: string): Readonly<MarkedStep> | undefined {
-    return this.#byName.get(name);
+  lastIndexOf(name: string): number {
+    return this.#lastIndexes.get(name)!;
   }
 
   /** The step that the undo with this name is for. */
-  undoneBy(name: string): Readonly<MarkedStep> | undefined {
+  undoneBy(name: string): StoredStep | undefined {
     return this.#byUndoName.get(name);
   }
 
-  entry(id: number): Step | undefined {
-    return this.#entries.get(id);
+  /** True if the step's latest try has a mark, and no entry that ends it. */
+  #isMarked(name: string): boolean {
+    return this.#journal.marks?.of(name)?.state === MarkState.TRYING;
   }
 
   /** In the order in which they must be executed. */
   get undos(): OpenUndo[] {
-    return this.#ledger
-      .withState(MarkState.DONE)
+    return (this.#journal.marks?.withState(MarkState.DONE) ?? [])
       .map(({ name }) => ({ step: name, name: undoName(name) }))
       .reverse();
   }
@@ -115,7 +95,7 @@ export class HttpMarks {
   tryEnds(name: string, end: TryEnd): Step | undefined {
     if (end === 'late try ended') return this.#late.has(name) ? lateTryEnd(name) : undefined;
     this.#trying.delete(name);
-    if (!this.#byName.get(name)?.isMarked) return undefined;
+    if (!this.#isMarked(name)) return undefined;
     if (end !== 'no effect') this.#unknown.add(name);
     const unmark = { kind: StepKind.STEP_KIND_UNMARK, name };
     if (end === 'late') return { ...unmark, isUnknown: true, isLate: true };
@@ -125,9 +105,9 @@ export class HttpMarks {
   /** Adds what the marks say about an entry that the worker stores for a step. */
   completed({ isUnknown, isLate, ...step }: Step): Step {
     const undone = this.#byUndoName.get(step.name!);
-    if (undone !== undefined) return { ...step, value: null, undoes: undone.id };
-    if (isLate && this.#byName.get(step.name!)?.isMarked) return { ...step, isUnknown: true, isLate };
-    const mayHaveWorked = (isUnknown && this.#byName.has(step.name!)) || this.#unknown.has(step.name!);
+    if (undone !== undefined) return { ...step, value: null, undoes: undone.firstId };
+    if (isLate && this.#isMarked(step.name!)) return { ...step, isUnknown: true, isLate };
+    const mayHaveWorked = (isUnknown && this.#lastIndexes.has(step.name!)) || this.#unknown.has(step.name!);
     return mayHaveWorked && step.kind !== StepKind.STEP_KIND_RESULT ? { ...step, isUnknown: true } : step;
   }
 }

@@ -1,9 +1,9 @@
 /** Applies model/past-check.ts for an HTTP worker with "checksSteps". See worker-trail.ts for its trail. */
-import { isCatchUp, PastCheck } from '../../model/past-check.js';
+import type { JournalReader } from '../../model/journal/journal-reader.js';
+import { PastCheck } from '../../model/past-check.js';
+import { isCatchUp } from '../../model/step-kinds.js';
 import type { JournalStart, Step } from '../../worker/steps/journal-link.js';
-
-/** What the journal has for a name. `place` is absent while it has no outcome. */
-export type StoredName = { readonly isCatchUp: boolean; readonly place: number | undefined } | undefined;
+import { followed } from './worker-trail.js';
 
 export class HttpPast {
   readonly #start: JournalStart;
@@ -22,22 +22,10 @@ export class HttpPast {
       this.#entries.push([{ kind, name, insteadOf, isOwnCancel, isChecked, underWay, beginsList } as Step, id, index]);
   }
 
-  /** `aside` has the names that are aside if they have no entry. */
-  comparison(
-    trail: readonly string[],
-    aside: ReadonlySet<string>,
-    stored: (name: string) => StoredName,
-  ): PastCheck['comparison'] {
+  /** `catchUp` has the names that will be stored with `Step.is_catch_up`. */
+  comparison(journal: JournalReader, trail: readonly string[], catchUp: readonly string[]): PastCheck['comparison'] {
     const check = this.#newCheck();
-    const asked = new Set<string>();
-    let latest = -1;
-    for (const name of trail) {
-      const entry = stored(name);
-      const counts = !(entry?.isCatchUp ?? aside.has(name));
-      if (!asked.has(name)) check.asked(name, counts && entry === undefined, latest);
-      else if (counts) latest = Math.max(latest, entry?.place ?? Number.POSITIVE_INFINITY);
-      asked.add(name);
-    }
+    followed(journal, this.#start, trail, { check, catchUp: new Set(catchUp) });
     return check.comparison;
   }
 

@@ -5,8 +5,8 @@ import { attached, trailerOf } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalLink } from '../../worker/steps/journal-link.js';
 import { givenBytesMax } from '../../worker/steps/journal-values.js';
-import type { ToldStep } from './http-steps.js';
 import { sizeOf, standIn } from './stand-ins.js';
+import type { ToldStep } from './told-steps.js';
 
 /** In an answer with more than this, artifacts get stand-ins. Each of those is loaded twice. */
 const answerBytesMax = 16 * 1024 * 1024;

@@ -23,11 +23,13 @@ import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import type { Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpExecution, type Mismatch, type StepUse } from './http-execution.js';
+import { refused } from './http-journal.js';
 import type { OpenUndo } from './http-marks.js';
 import { HttpPreparations } from './http-preparations.js';
-import { type FailureFacts, refused, type ToldStep } from './http-steps.js';
+import type { FailureFacts } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
 import { SharedRequests } from './shared-requests.js';
+import type { ToldStep } from './told-steps.js';
 
 const usesNoSteps = 'this worker uses no steps: create it with "steps": true';
 const storeMsMax = 20_000;
@@ -64,7 +66,7 @@ export interface HttpRun {
         readonly steps: readonly ToldStep[];
         readonly entries: number;
         readonly undos: readonly OpenUndo[];
-        readonly isHalfway: boolean;
+        readonly hasOldRules: boolean;
       };
   /** True if the worker had no free slot when the run was sent. */
   isAhead?: boolean;
@@ -662,7 +664,7 @@ export class HttpWorker {
       }
       const { steps, values } = run.execution;
       const listed = await values.listed(await steps.load());
-      run.stored = { steps: listed, entries: steps.length, undos: steps.undos, isHalfway: steps.isHalfway };
+      run.stored = { steps: listed, entries: steps.length, undos: steps.undos, hasOldRules: steps.hasOldRules };
       if (this.#runs.get(run.leaseToken) === run) this.#poll?.end();
     } catch (error) {
       fail(error);

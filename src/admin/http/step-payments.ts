@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { wokenWithin } from '../../runtime/waiting.js';
 import type { PayingStep, PaymentLink, Refusal } from '../../worker/steps/journal-link.js';
-import { refused } from './http-steps.js';
+import { refused } from './http-journal.js';
 
 /** Maximum time for which a request waits for its payment. */
 const heldMsMax = 5_000;

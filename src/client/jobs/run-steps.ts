@@ -3,13 +3,13 @@ import { shown } from '../../base/options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { detailsRemedy, entryFromHistory, readPiece } from '../../link/history-search.js';
 import type { Schedulers } from '../../link/schedulers.js';
+import { type ListedStep, stepList } from '../../model/journal/listed-step.js';
 import { withResult } from '../../model/payload.js';
 import type { PastAttempt, PastThrottles, RunStep, RunTimeline } from '../../model/steps.js';
 import { attached } from '../../model/values/detached.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps } from '../../net/wire/methods.js';
 import { formatOfId, RunLookup, type RunSources } from './run-lookup.js';
-import { type ListedStep, stepList } from './step-list.js';
 
 /** A step whose value is not decoded. @internal */
 export interface StoredStep extends Omit<RunStep, 'value'> {

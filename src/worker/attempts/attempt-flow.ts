@@ -2,7 +2,6 @@
 import { digestsIn } from '../../base/digest.js';
 import { invalid } from '../../base/errors.js';
 import { stepsInBatch } from '../../model/batches.js';
-import { isStrict } from '../../model/flow-rules.js';
 import { leftArtifactsMax } from '../../model/steps.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { StepDefaults } from '../processors/processor.js';
@@ -29,7 +28,6 @@ interface AttemptOfFlow
     Pick<DispatchedLease, 'shard' | 'run' | 'createdMs' | 'batch' | 'isHosted' | 'standsIn'> {
   readonly deferred: Deferred | undefined;
   readonly stopped: AttemptStopped | undefined;
-  readonly hasEnded: boolean;
   isHeld?: true;
   readonly acceptsArguments?: true;
   write(line: LogLine): void;
@@ -129,6 +127,7 @@ export class AttemptFlow {
   /** See `Execution.fitted`. Code that has used no step can be older than its run too. */
   fitted(): Promise<void> | undefined {
     const { start, defaults } = this;
+    if (this.execution?.hasAbandonedCode) return new Promise(() => {});
     if (start.length === 0 || start.isUndoing || defaults.catchUp) return undefined;
     if (this.#attempt.standsIn || this.#problemWith('return') !== '') return undefined;
     return (this.execution ?? this.#beginExecution()).fitted();
@@ -231,7 +230,7 @@ export class AttemptFlow {
     return this.isFirstCancel && (this.execution?.isInStep ?? this.remote?.isExecuting ?? false);
   }
 
-  /** The run will not undo its work, so no step is spared or waited for. Call this after the attempt's `stop`. */
+  /** The run will not undo its work, so no step goes on or is waited for. Call this after the attempt's `stop`. */
   cancelFinally(): void {
     this.#isCancelFinal = true;
     this.stop();
@@ -268,12 +267,11 @@ export class AttemptFlow {
     (this.#warned ??= new Set()).add(subject);
   }
 
-  /** The processor has asked for something cancellable after it has got the cancel. */
+  /** The cancel has dropped a request that may have undone work. `isRepeated`: an earlier execution has warned of it. */
   noteRefusal(kind: string, name: string, isRepeated = false): void {
-    if (!isStrict(this.start) || (kind !== 'step' && kind !== 'call')) return;
     this.refusedStep ??= name;
     const cause = this.start.isUndoing ? 'the run is undoing its steps' : 'the run is cancelled';
-    const text = `${kind} "${name}" has not begun, because ${cause}: if it undoes work, give it cancellable: false`;
+    const text = `${kind} "${name}" was refused, because ${cause}: if it helps to undo work, give it cancellable: false`;
     this.warnOnce('refusal', isRepeated ? undefined : text);
   }
 }

@@ -15,6 +15,7 @@ import {
 } from '../../model/payload.js';
 import { logLineBytesMax } from '../../model/run-log-limits.js';
 import type { OutputValue } from '../../model/run-output.js';
+import { stableId } from '../../model/step-keys.js';
 import { type Classes, noClasses } from '../../model/values/classes.js';
 import { hasTrailer } from '../../model/values/trailer.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -27,7 +28,6 @@ import type { Processor, TaskContext } from '../processors/processor.js';
 import type { Accepted } from '../steps/acceptance.js';
 import type { JournalStart, StepHost } from '../steps/journal-link.js';
 import type { StepTry } from '../steps/output-origin.js';
-import { stableId } from '../steps/step-keys.js';
 import { AttemptFlow } from './attempt-flow.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { Deferred } from './deferred.js';
@@ -201,6 +201,7 @@ export class Attempt extends DispatchedLease {
       return tooLateToEmit(this.stopped ?? invalid(text));
     }
     const caller = from ?? origin?.caller();
+    if (caller === undefined && execution?.hasAbandonedCode) return Promise.resolve();
     if (caller !== undefined && origin!.current(caller) === undefined) {
       return tooLateToEmit(invalid(`emit was called after its try of a step had ended: await the code that emits`));
     }

@@ -19,6 +19,7 @@ import { type PaymentRequest, performPayment, remotePayments } from './host-paym
 type Request =
   | PaymentRequest
   | { readonly method: 'permit' }
+  | { readonly method: 'isHeld' }
   | { readonly method: 'held' }
   | { readonly method: 'executes'; readonly isExecuting: boolean }
   | { readonly method: 'awaitsInStep'; readonly callIds: readonly number[] }
@@ -67,6 +68,10 @@ export class RemoteJournal implements JournalLink {
 
   permit(): Promise<void> {
     return this.#call({ method: 'permit' });
+  }
+
+  isHeld(): Promise<boolean> {
+    return this.#call({ method: 'isHeld' });
   }
 
   store(steps: readonly Step[]): Promise<StoreAnswer> {
@@ -173,6 +178,8 @@ export class HostSteps implements RemoteSteps {
       case 'permit':
         this.#isOpen = true;
         return this.#attempt.isHeld ? this.hold() : Promise.resolve(link.permit?.());
+      case 'isHeld':
+        return Promise.resolve(link.isHeld?.());
       case 'held':
         this.#held();
         return undefined;

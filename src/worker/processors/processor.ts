@@ -12,7 +12,7 @@ import type { AnyClasses, AnyTasks, Arriving, Emitted, ProcessorName, TaskMap } 
 import type {
   Call,
   Cancellable,
-  CatchUpOption,
+  SleepOptions,
   StepInfo,
   StepOptions,
   StepValue,
@@ -144,7 +144,7 @@ export interface TaskContext<
     options?: StepOptions<StepValue<Awaited<R>, T, L>, Sent<M, 'output'>>,
   ) => Cancellable<StepValue<Awaited<R>, T, L>>;
   /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
-  readonly sleep: (name: string, duration: number | DateLike, options?: CatchUpOption) => Cancellable<void>;
+  readonly sleep: (name: string, duration: number | DateLike, options?: SleepOptions) => Cancellable<void>;
   /**
    * Takes the oldest signal with this name that was sent to the run, or waits for one. Resolves with undefined after the
    * time limit. The run holds no slot meanwhile.

@@ -7,11 +7,11 @@ import type { EarlyThrottle, Report } from '../attempts/report.js';
 import type { Emitter } from '../output/emitter.js';
 import type { StepDefaults, StepFunction } from '../processors/processor.js';
 import type { Acceptance } from './acceptance.js';
-import type { ExecutionCore } from './execution-core.js';
+import type { ExecutionCore } from './core/execution-core.js';
+import type { Slot, SlotKind } from './core/slot.js';
 import type { JournalLink, JournalStart, LeftOff, SignalsRead, Step, StepHost, Uses } from './journal-link.js';
 import type { StepTry } from './output-origin.js';
 import type { ParsingAttempt } from './reparse.js';
-import type { Slot, SlotKind } from './slot.js';
 import { type Reading, StepPromise } from './step-promise.js';
 import type { Undo } from './step-requests.js';
 import type { StepSpans, TracedRun } from './step-spans.js';
@@ -68,6 +68,8 @@ export class Ask {
   declare storedSignals?: readonly string[] | undefined;
   declare isNote?: true;
   declare isTime?: true;
+  /** It stands for a call of `restart` after a cancel. */
+  declare isRestart?: true;
   /** It has `catchUp`, or is a note. See model/past-check.ts. */
   declare isCatchUp?: true;
   /** Only for a call of a task: the classes that the task lists. */
@@ -128,6 +130,7 @@ export interface ExecutingAttempt extends TracedRun, ParsingAttempt {
   readonly attemptsMax: number;
   readonly deadline: number | undefined;
   readonly isInterrupted: boolean;
+  readonly hasEnded: boolean;
   readonly scope: HandlerScope;
   readonly stepHost: StepHost<ExecutingAttempt> | undefined;
   readonly output: Emitter | undefined;

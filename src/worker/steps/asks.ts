@@ -11,9 +11,10 @@ import {
   submitNames,
 } from '../../model/declared-task.js';
 import { addressOf } from '../../model/event-order.js';
-import { checkNoRival, checkUnusedName, otherKind } from '../../model/flow-rules.js';
+import { checkNoRival, checkUnusedName } from '../../model/flow-rules.js';
 import type { Submission } from '../../model/job-definition.js';
 import { decodePayload, isJson, type PayloadFormat, resultValue } from '../../model/payload.js';
+import { patchName, replyName, restartName, statusName, timeName, undoName } from '../../model/step-keys.js';
 import { signalSchema } from '../../model/task-signals.js';
 import { noClasses } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -22,15 +23,14 @@ import type { Span } from '../../runtime/node/tracing.js';
 import { insteadOfCrash, neverUnhandled } from '../../runtime/node/unhandled.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import { Ask, type AskOwner, type NoteKind, type Shared } from './ask.js';
+import type { Hand } from './core/execution-core.js';
+import type { Slot, SlotKind } from './core/slot.js';
 import { ErrorClassifier } from './error-classifier.js';
-import type { Hand } from './execution-core.js';
 import type { Step } from './journal-link.js';
 import { type BadSignal, messageOf } from './messages.js';
 import { RestartChildren } from './restart-children.js';
-import type { Slot, SlotKind } from './slot.js';
 import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
 import { errorOfOutcome, rejectionStep } from './step-errors.js';
-import { patchName, replyName, restartName, statusName, timeName, undoName } from './step-keys.js';
 import { StepPromise } from './step-promise.js';
 import {
   callStep,
@@ -38,6 +38,7 @@ import {
   checkedSignalNames,
   checkKeep,
   checkStepName,
+  isCancellableWait,
   replyStep,
   type StepWork,
   sleepStep,
@@ -114,7 +115,7 @@ export class Asks implements AskOwner {
     try {
       this.#checkAllowed('now', ask.name);
       const { isPrompt } = core;
-      ask.find = () => core.numbered.time(isPrompt ? core.latest : -1);
+      ask.find = () => core.numbered.time(isPrompt ? core.trail.latest : -1);
       ask.isCancellable = false;
       ask.isTime = true;
       if (attempt.flow.defaults.catchUp) ask.isCatchUp = true;
@@ -150,7 +151,8 @@ export class Asks implements AskOwner {
         StepPromise.observe(
           ask.promise,
           () => resolve(false),
-          (error) => (error instanceof AttemptStopped ? reject(error) : resolve(ask.slot?.isOwnCancel === true)),
+          (error) =>
+            error instanceof AttemptStopped ? reject(error) : resolve(ask.slot?.end === 'cancelled by its code'),
         ),
       { awaitedChanged },
     ));
@@ -172,7 +174,7 @@ export class Asks implements AskOwner {
       ask.begin = () => step;
       if (kind === 'setStatus') {
         const { isPrompt } = core;
-        ask.find = () => (step.name = core.numbered.status(core.latest, step.value!, isPrompt));
+        ask.find = () => (step.name = core.numbered.status(core.trail.latest, step.value!, isPrompt));
       }
       ask.isNote = ask.isCatchUp = true;
       // The cancel goes to the next step or wait instead, so that a sender gets its reply.
@@ -187,7 +189,11 @@ export class Asks implements AskOwner {
 
   /** For a call of `restart` after a cancel. Like a sleep, it never begins, and each execution gets the cancel there. */
   addCancelledRestart(): Promise<unknown> {
-    return this.add('sleep', restartName(++this.#restarts), 0, undefined);
+    const ask = new Ask('sleep', restartName(++this.#restarts), this.#hands, this);
+    ask.isRestart = true;
+    if (this.#shared.broken === undefined) this.#accept(ask);
+    else ask.reject(stopFor(this.#shared.broken));
+    return ask.promise;
   }
 
   /** Asks for the undo of the step or call `name`, whose mark has the id `mark`. */
@@ -202,7 +208,8 @@ export class Asks implements AskOwner {
 
   /** The entries of the notes that are not on disk, in the order of their calls. */
   get unstoredNotes(): Step[] {
-    const isUnstored = ({ isNote, slot }: Ask): boolean => !!isNote && (slot?.state !== 'done' || slot.isUnstored);
+    const isUnstored = ({ isNote, slot }: Ask): boolean =>
+      !!isNote && (slot?.state !== 'done' || slot.unstoredEnd !== undefined);
     return [...this.#shared.unsettled].filter(isUnstored).map(({ begin }) => begin!()!);
   }
 
@@ -251,9 +258,10 @@ export class Asks implements AskOwner {
     this.#hands++;
     this.#shared.unsettled.delete(ask);
     ask.begin = undefined;
+    if (outcome.isCancel && slot.follows === 'a failure') this.#noteRefusal(slot);
     if (outcome.kind === StepKind.STEP_KIND_SIGNAL) return this.#handSignal(ask, outcome);
     try {
-      if (ask.isTime && !slot.hasFailed) ask.fulfil(slot.appendMs ?? this.#shared.clock.wallMs());
+      if (ask.isTime && !slot.hasFailed) ask.fulfil(slot.stored!.lastMs || this.#shared.clock.wallMs());
       else if (outcome.kind !== StepKind.STEP_KIND_FAILURE) {
         ask.fulfil(
           ask.isNote || ask.undoes !== undefined
@@ -262,7 +270,7 @@ export class Asks implements AskOwner {
         );
       } else {
         // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
-        const isStop = slot.isUnstored && this.#shared.core.isStopped;
+        const isStop = slot.unstoredEnd !== undefined && this.#shared.core.isStopped;
         const { classes } = this.#shared.attempt;
         const error = isStop
           ? this.#tries.abortReason
@@ -336,6 +344,12 @@ export class Asks implements AskOwner {
       ask.begin = () => this.#opening(ask, step, parent, traceparent);
     } else {
       const step = kind === 'sleep' ? sleepStep(name, given, clock) : this.#nextWait(ask, given as WaitOptions);
+      ask.isCancellable = isCancellableWait(
+        kind,
+        name,
+        (kind === 'sleep' ? options : given) as WaitOptions | undefined,
+      );
+      if (!ask.isCancellable) step.isUncancellable = true;
       ask.begin = () => step;
     }
   }
@@ -429,8 +443,8 @@ export class Asks implements AskOwner {
   }
 
   #enter(ask: Ask): void {
-    const { attempt, core, unsettled } = this.#shared;
-    const { kind, isCancellable } = ask;
+    const { core, unsettled } = this.#shared;
+    const { kind } = ask;
     const name = ask.find === undefined ? ask.name : (ask.name = ask.find());
     let slot: Slot<Ask>;
     try {
@@ -439,18 +453,23 @@ export class Asks implements AskOwner {
         this.#names.add(name);
       }
       slot = core.ask(name, kind, ask);
-      if (slot.kind !== kind) throw otherKind(name, slot.kind, kind);
     } catch (error) {
       unsettled.delete(ask);
       ask.reject(error);
       return;
     }
     ask.slot = slot;
-    if (isAwaitedAtAll(ask)) core.awaited(slot);
+    if (isAwaitedAtAll(ask)) core.outcomes.await(slot);
     this.onEntered?.(ask);
-    if (isCancellable && core.isCancelHanded && ask.undo === undefined && (slot.firstId === 0 || slot.isCancelled)) {
-      attempt.flow.noteRefusal(kind, name, slot.isCancelled);
-    }
+    if (slot.follows === 'the cancel' && core.getsCancel(slot)) this.#noteRefusal(slot);
+  }
+
+  #noteRefusal(slot: Slot<Ask>): void {
+    const { attempt } = this.#shared;
+    if (slot.ask!.isRestart || !slot.mayUndoWork(slot.kind, slot.hasUndo)) return;
+    const isRepeated =
+      slot.end === 'cancelled' && !slot.unstoredEnd && slot.stored!.lastIndex < attempt.flow.start.length;
+    attempt.flow.noteRefusal(slot.kind, slot.name, isRepeated);
   }
 
   awaitedChanged(ask: Ask, isAwaited: boolean): void {
@@ -464,8 +483,9 @@ export class Asks implements AskOwner {
   review(ask: Ask): void {
     const { core, unsettled, plan } = this.#shared;
     if (!unsettled.has(ask)) return;
-    if (ask.slot !== undefined && isAwaitedAtAll(ask)) core.awaited(ask.slot);
-    else if (ask.slot !== undefined) core.abandoned(ask.slot, StepPromise.isOnlyRaced(ask.promise));
+    if (ask.slot !== undefined && isAwaitedAtAll(ask)) core.outcomes.await(ask.slot);
+    else if (ask.slot !== undefined)
+      core.outcomes.abandon(ask.slot, () => StepPromise.isOnlyRaced(ask.promise) && !core.hasOldRules);
     plan();
   }
 }

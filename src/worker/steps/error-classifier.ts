@@ -1,12 +1,13 @@
 /** Decides what the error of a processor with steps means for its run: another attempt, a dead letter, or its cancel. */
 import { withoutStack } from '../../base/error-text.js';
 import { failedInStep } from '../../base/thrown.js';
+import { toRedo } from '../../model/journal/redo.js';
 import type { Classes } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { failedSteps, failureReport, JudgedFailure } from '../attempts/report.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
-import type { ExecutionCore, Manner } from './execution-core.js';
-import type { Slot } from './slot.js';
+import type { ExecutionCore } from './core/execution-core.js';
+import type { Manner, Slot } from './core/slot.js';
 import { StepCancelled, StepFailed } from './step-errors.js';
 
 const partsMax = 100;
@@ -28,7 +29,7 @@ export class ErrorClassifier<A extends Manner> {
 
   /** The processor gets `error` for the slot. `original` counts only if the failure is not stored. */
   handed(error: unknown, slot: Slot<A>, original: unknown): void {
-    if (slot.isUnstored && !slot.isCancelled) this.#originals.set(error, original);
+    if (slot.unstoredEnd === 'failed') this.#originals.set(error, original);
     this.#handed.set(error, slot);
   }
 
@@ -46,12 +47,12 @@ export class ErrorClassifier<A extends Manner> {
     const slot = this.#handed.get(failure);
     // `Promise.any` and some libraries collect the errors of all branches.
     const members: unknown[] = thrown instanceof AggregateError ? [thrown.errors].flat() : [thrown];
-    if (slot?.isCancelled && members.every((each) => this.#handed.get(each)?.isCancelled))
+    if (slot?.end === 'cancelled' && members.every((each) => this.#handed.get(each)?.end === 'cancelled'))
       return cancelled(failure as AttemptStopped);
-    const { redoSteps, redoIfFailed } = this.#core.toRedo(slot);
-    const isRepeated = slot !== undefined && !slot.isCancelled;
+    const { redoSteps, redoIfFailed } = toRedo(this.#core.trail, slot);
+    const isRepeated = slot !== undefined && slot.end !== 'cancelled';
     // The next attempt would try a step with an unstored failure again, and may then end differently.
-    const hasTriesLeft = [...this.#handed.values()].some(({ isUnstored, isCancelled }) => isUnstored && !isCancelled);
+    const hasTriesLeft = [...this.#handed.values()].some(({ unstoredEnd }) => unstoredEnd === 'failed');
     const isFinal = isRepeated ? !hasTriesLeft : this.limitErrors.has(original);
     let advice = parts.length === 0 ? this.#hint() : '';
     if (isRepeated && isFinal) advice = adviceFor(slot, failure instanceof StepFailed, redoSteps.length === 0);
@@ -64,15 +65,14 @@ export class ErrorClassifier<A extends Manner> {
   /** `parts` are the errors in `original` that the processor has got from its steps. */
   #noteFailedStep(original: unknown, parts: readonly unknown[]): void {
     if (typeof original !== 'object' || original === null) return;
-    const slot = parts.map((each) => this.#handed.get(each)!).find(({ isCancelled }) => !isCancelled);
+    const slot = parts.map((each) => this.#handed.get(each)!).find(({ end }) => end !== 'cancelled');
     if (slot === undefined) failedSteps.delete(original);
     else failedSteps.set(original, slot.name);
   }
 
   #isStored(error: unknown): boolean {
-    const { isUnstored, isCancelled } = this.#handed.get(error)!;
     // Each execution gets the cancel, also where it is not stored.
-    return !isUnstored || isCancelled;
+    return this.#handed.get(error)!.unstoredEnd !== 'failed';
   }
 
   /** For an error that may follow from a stored failure, such as "2 of 5 have failed". */
@@ -93,14 +93,11 @@ const retryAdvice =
   'To try a step again before the code sees its error, give it retry, or set stepRetry on the worker or the processor.';
 
 /** `isKept`: a plain replay would get the same stored failure. */
-function adviceFor(
-  { name, kind, isChildCancelled, isOwnCancel }: Slot<unknown>,
-  hadRetries: boolean,
-  isKept: boolean,
-): string {
-  if (isOwnCancel) return `Await "${name}" after its cancel only if that has given false, or catch StepCancelled.`;
+function adviceFor({ name, kind, stored, end }: Slot, hadRetries: boolean, isKept: boolean): string {
+  if (end === 'cancelled by its code')
+    return `Await "${name}" after its cancel only if that has given false, or catch StepCancelled.`;
   const kept = `A plain replay keeps the failure of "${name}", because`;
-  if (isChildCancelled) {
+  if (stored?.isChildCancelled) {
     return `${kept} its child was cancelled. A new child repeats all its steps with new keys: to get one, replay with fromStep set to this call or an earlier step.`;
   }
   const fromStep = `${kept} other steps began after it. To try again, replay with fromStep set to this step or to the first one whose work was undone.`;

@@ -12,6 +12,8 @@ import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import type { PastCheck } from '../../model/past-check.js';
+import { patchName } from '../../model/step-keys.js';
+import { openingKinds } from '../../model/step-kinds.js';
 import { compensationMsMax, stepsMax, undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -21,12 +23,13 @@ import { failureReport } from '../attempts/report.js';
 import { AttemptStopped } from '../attempts/run-error.js';
 import type { Ask, ExecutingAttempt, RequestKind, Shared } from './ask.js';
 import { Asks, stopFor } from './asks.js';
+import { ExecutionCore, type Hand, type Load } from './core/execution-core.js';
+import { mayLinger } from './core/execution-state.js';
+import type { Slot } from './core/slot.js';
 import { cancelled } from './error-classifier.js';
-import { ExecutionCore, type Hand, type Load } from './execution-core.js';
 import type { Refusal, StoreAnswer, ValuePlace } from './journal-link.js';
-import type { Slot } from './slot.js';
+import { patienceMs, Stalls } from './stalls.js';
 import { StepAwaits } from './step-awaits.js';
-import { patchName } from './step-keys.js';
 import { StepPayments } from './step-payments.js';
 import { StepPromise } from './step-promise.js';
 import { StepSpans } from './step-spans.js';
@@ -36,8 +39,6 @@ import { Undoing, Undone } from './undoing.js';
 
 /** Maximum number of steps in one `store`. */
 const storeCountMax = 1_024;
-/** This long after a processor has thrown, its waits reject, because a step that still executes may be awaiting one. */
-const strandedMs = 10_000;
 /** A failed attempt stops waiting for late tries this long before it would time out. */
 const beforeTimeoutMs = 1_000;
 const limitCodes = [ErrorCode.QUOTA, ErrorCode.TOO_LARGE];
@@ -53,6 +54,8 @@ export class Execution {
   readonly #core: ExecutionCore<Ask>;
   /** Undefined until a step pays. */
   #payments: StepPayments | undefined;
+  /** Undefined until the execution may stall. */
+  #stalls: Stalls | undefined;
   /** Only if the execution must undo the run's steps. */
   readonly #undoing: Undoing | undefined;
   /** Set while a cancelled run without marks waits for its other branches. */
@@ -75,9 +78,17 @@ export class Execution {
   constructor(attempt: ExecutingAttempt) {
     const { link, start } = attempt.flow;
     const { clock } = attempt.stepHost!;
-    const core = (this.#core = new ExecutionCore<Ask>(start, () => this.#mayBegin()));
     const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
-    const spans = (core.observer = span && new StepSpans(attempt, span, start, clock));
+    const spans = span && new StepSpans(attempt, span, start, clock);
+    const core = (this.#core = new ExecutionCore<Ask>(
+      start,
+      () => this.#hasPermit(),
+      (entry, index, stored) => {
+        if (this.#state === 'suspended') return;
+        spans?.applied(entry, index);
+        this.#undoing?.applied(entry, stored);
+      },
+    ));
     this.#shared = {
       attempt,
       core,
@@ -96,14 +107,7 @@ export class Execution {
       if (this.#state === 'suspended') this.#wentOn();
       else this.#awaits.note(ask);
     });
-    if (!start.isUndoing) return;
-    const undoing = (this.#undoing = new Undoing(this.#shared, this.#asks, (place, use) => this.#load(place, use)));
-    core.observer = {
-      applied(entry, index) {
-        spans?.applied(entry, index);
-        undoing.applied(entry);
-      },
-    };
+    if (start.isUndoing) this.#undoing = new Undoing(this.#shared, this.#asks, (place, use) => this.#load(place, use));
   }
 
   #wentOn(): void {
@@ -112,6 +116,11 @@ export class Execution {
 
   get isSuspended(): boolean {
     return this.#state === 'suspended';
+  }
+
+  /** See stalls.ts. */
+  get hasAbandonedCode(): boolean {
+    return this.#stalls?.abandonedWith !== undefined;
   }
 
   /** Set while the execution holds back something new, because its code has not come to a stored step. */
@@ -136,6 +145,7 @@ export class Execution {
 
   /** Calls the function `kind` of the context. */
   ask(kind: RequestKind, name: string, second: unknown, third: unknown): Promise<unknown> {
+    if (this.hasAbandonedCode) return this.#stalls!.refuse();
     if (this.#state === 'running') {
       if (kind === 'setStatus' || kind === 'reply' || kind === 'reject')
         return this.#asks.addNote(kind, name, second, third as number);
@@ -151,8 +161,8 @@ export class Execution {
     }
     // Such a request comes from a branch that is still reacting to the stop.
     if (this.tries.abortReason instanceof AttemptStopped) return Promise.reject(neverUnhandled(this.tries.abortReason));
-    if (this.#core.isCancelHanded) {
-      this.#shared.attempt.flow.noteRefusal(kind, name);
+    if (this.#core.trail.hasGotCancel) {
+      if (kind in openingKinds) this.#shared.attempt.flow.noteRefusal(kind, name);
       return Promise.reject(neverUnhandled(new AttemptStopped('cancelled')));
     }
     if (this.#onQuiet === undefined) return tooLate(kind, name);
@@ -165,19 +175,18 @@ export class Execution {
   }
 
   /**
-   * The attempt was stopped. Aborts the steps that execute, and begins no more. A first cancel spares the steps that are
-   * not cancellable.
+   * The attempt was stopped. Aborts the steps that execute, and begins no more. After a first cancel, the steps that are
+   * not cancellable go on.
    */
   stop(reason: AttemptStopped, isFirstCancel = false): void {
-    this.#core.isStopped = true;
-    this.#core.isCancelling = isFirstCancel;
+    this.#core.on(isFirstCancel ? 'first cancel' : 'stop');
     this.tries.abort(reason);
     this.#plan();
   }
 
   /** Begins no more steps, and suspends the run when those that execute are stored. */
   hold(): void {
-    this.#core.isDraining = this.#core.isHeld = true;
+    this.#core.on('hold');
     this.#plan();
   }
 
@@ -189,14 +198,15 @@ export class Execution {
   windUp(hasThrown: boolean): Promise<void> | undefined {
     const core = this.#core;
     const undoing = this.#undoing;
+    if (this.hasAbandonedCode) return new Promise(() => {});
     if (this.#state !== 'running') return undoing?.hasBegun ? new Promise(() => {}) : undefined;
     // Without the cancel, a processor that has returned makes its run succeed.
-    if (undoing === undefined && !hasThrown && !core.isCancelHanded) return undefined;
+    if (undoing === undefined && !hasThrown && !core.trail.hasGotCancel) return undefined;
     this.#plan();
     return new Promise((end) => {
       if (undoing !== undefined) undoing.hasProcessorEnded = true;
       else {
-        core.cancelMode = 'closing';
+        core.on('code ended');
         this.#closing = { hasThrown, end };
       }
     });
@@ -215,7 +225,7 @@ export class Execution {
       this.#closing.end();
       // Middleware may go on to use steps.
       this.#closing = undefined;
-      core.cancelMode = 'cancelling';
+      core.on('wound up');
     }
   }
 
@@ -241,10 +251,11 @@ export class Execution {
     this.#state = 'ended';
     this.#payments?.review(true);
     this.suspension.stopLingering();
-    this.#core.isCancelling = false;
-    if (this.#core.executing.size > 0) this.tries.abort(new Error('the processor has returned without this step'));
+    this.#core.on('returned');
+    if (this.#core.beginnings.executing.size > 0)
+      this.tries.abort(new Error('the processor has returned without this step'));
     if (this.#shared.broken !== undefined) return this.#asks.classifier.judged(this.#shared.broken);
-    const cancel = this.#core.isCancelHanded ? cancelled(new AttemptStopped('cancelled')) : undefined;
+    const cancel = this.#core.trail.hasGotCancel ? cancelled(new AttemptStopped('cancelled')) : undefined;
     return this.tries.longestThrottle() ?? cancel;
   }
 
@@ -258,7 +269,7 @@ export class Execution {
     return (async () => {
       await this.#storing;
       // An entry that follows a gap is on disk, but the core has not applied it.
-      const notes = this.#asks.unstoredNotes.filter(({ name }) => !this.#core.isStoredEarly(name!));
+      const notes = this.#asks.unstoredNotes.filter(({ name }) => !this.#core.feed.isStoredEarly(name!));
       while (notes.length > 0) {
         const { indexes, refusal } = await link.store(notes.slice(0, storeCountMax));
         if (refusal !== undefined) return this.#errorOf(refusal);
@@ -270,10 +281,12 @@ export class Execution {
 
   /** The processor has thrown. Resolves with the error to report, once the executing steps have ended and are stored. */
   async threw(thrown: unknown): Promise<{ readonly error: unknown }> {
+    if (this.hasAbandonedCode) return new Promise(() => {});
     this.tries.throttled(thrown);
     this.#state = 'failing';
     this.suspension.stopLingering();
-    const timer = this.#shared.clock.timer(strandedMs, () => {
+    // A step that still executes may be awaiting one of the waits.
+    const timer = this.#shared.clock.timer(patienceMs, () => {
       const text = 'the processor has failed, so this wait has no outcome in this attempt';
       const error = neverUnhandled(new AttemptStopped('timed-out', text));
       for (const { slot, reject } of this.#shared.unsettled)
@@ -300,9 +313,9 @@ export class Execution {
     const { nonRetryable, throttle } = failureReport(this.#asks.classifier.judged(broken ?? thrown));
     if (throttle != null || !(nonRetryable || attempt.attempt >= attempt.attemptsMax)) return undefined;
     const leftMs = (attempt.deadline ?? Number.POSITIVE_INFINITY) - beforeTimeoutMs - clock.wallMs();
-    this.#core.hasFailedForGood = true;
+    this.#core.on('failed for good');
     return clock.timer(Math.max(0, Math.min(compensationMsMax, leftMs)), () => {
-      this.#core.hasFailedForGood = false;
+      this.#core.on('late tries given up');
       this.#plan();
     });
   }
@@ -324,12 +337,13 @@ export class Execution {
     }
     const mayAct = this.#state === 'running' && this.#shared.broken === undefined;
     this.#payments?.review(!mayAct);
-    core.unmarkUnwanted(!mayAct);
+    const { beginnings, feed } = core;
+    if (beginnings.hasMarks) beginnings.unmarkUnwanted((slot) => mayAct && core.isWanted(slot));
     if (mayAct && !this.#isHanding) this.#act();
     // A step that executes may be awaiting the outcome of another.
-    else if (this.#state === 'failing' && core.executing.size > 0) this.#hand(core.nextOutcome());
+    else if (this.#state === 'failing' && beginnings.executing.size > 0) this.#hand(core.nextOutcome());
     if (this.#state === 'running') this.#reviewWindUp();
-    if (this.#state === 'failing' && core.executing.size === 0 && (!core.isBusy || !this.#isLinked)) {
+    if (this.#state === 'failing' && beginnings.executing.size === 0 && (!core.isBusy || !this.#isLinked)) {
       this.#state = 'ended';
       this.#onQuiet!();
     }
@@ -338,8 +352,10 @@ export class Execution {
     // Outcomes that are ready are handed out first.
     if (!this.#isPlanned) this.#awaits.review(this.#state === 'ended');
     if (this.#state === 'ended' || this.#state === 'suspended' || !this.#isLinked) return;
-    if (this.#storing === undefined && core.outbox.length > 0) this.#store();
-    if (!this.#isReading && (core.isBehind || core.shouldWatch)) this.#read();
+    if (this.#state === 'running' && (this.#stalls || core.mayStall))
+      (this.#stalls ??= new Stalls(this.#shared, this.tries)).review();
+    if (this.#storing === undefined && feed.outbox.length > 0) this.#store();
+    if (!this.#isReading && (feed.isBehind || core.shouldWatch)) this.#read();
   };
 
   #act(): void {
@@ -356,7 +372,7 @@ export class Execution {
     }
   }
 
-  #mayBegin(): boolean {
+  #hasPermit(): boolean {
     if (this.#permit !== undefined) return this.#permit === 'given';
     const permit = this.#shared.link.permit?.();
     if (permit === undefined) return true;
@@ -369,7 +385,7 @@ export class Execution {
   }
 
   #idle(): void {
-    if (this.#core.isHeld || this.suspension.linger?.isOver) this.#suspend(false);
+    if (!mayLinger(this.#core.state) || this.suspension.linger?.isOver) this.#suspend(false);
     else if (this.suspension.linger === undefined) this.suspension.beginLingering();
     else if (!this.#isReading) this.#read();
   }
@@ -383,12 +399,12 @@ export class Execution {
   #hand(action: Hand<Ask> | Load<Ask> | undefined): void {
     if (action === undefined) return;
     if (action.kind === 'load') {
-      this.#load(action.slot.leftOut!, (value) => this.#core.loaded(action.slot, value));
+      this.#load(action.slot.leftOut!, (value) => this.#core.outcomes.loaded(action.slot, value));
       return;
     }
     this.#plan();
     this.#shared.attempt.flow.repeatedLines = undefined;
-    this.tries.origin.handed(action.slot.dueMs);
+    this.tries.origin.handed(action.slot);
     if (this.#closing !== undefined || this.#undoing !== undefined) this.#warnOfFailure(action);
     const handing = this.#asks.hand(action);
     if (handing === undefined) return;
@@ -402,8 +418,8 @@ export class Execution {
   /** The processor's outcome will not show that a step in its `catch` has failed, so the log must. */
   #warnOfFailure({ slot, outcome }: Hand<Ask>): void {
     const { attempt, core } = this.#shared;
-    const isNew = slot.isUnstored || slot.dueMs >= attempt.flow.start.length;
-    if (!slot.hasFailed || slot.isCancelled || !isNew || core.isStopped || slot.ask!.undoes !== undefined) return;
+    const isNew = slot.unstoredEnd !== undefined || slot.place >= attempt.flow.start.length;
+    if (slot.end !== 'failed' || !isNew || core.isStopped || slot.ask!.undoes !== undefined) return;
     const problem = `${slot.kind} "${slot.name}" has failed while the run was being undone, which doesn't change how the run ends`;
     attempt.warn(
       `${problem} (${errorLine(outcome.error ?? '')}): if it undoes work, declare that as the undo of the work's step`,
@@ -416,9 +432,9 @@ export class Execution {
     const isMarking = slot.mark === 'storing';
     // A marked try needs two entries, and is checked before the first.
     const isMarked = slot.hasUndo && slot.kind === 'step' && slot.state === 'executing';
-    if (!isMarked && this.#core.storedCount + (isMarking ? 2 : 1) > limit) {
+    if (!isMarked && this.#core.feed.storedCount + (isMarking ? 2 : 1) > limit) {
       const message = `this run has stored ${limit} steps, which is the limit: go on with restart, or submit a new run for the rest of the work`;
-      if (slot.pays) this.#shared.link.payments().withdraw(slot.name);
+      if (slot.ask!.uses) this.#shared.link.payments().withdraw(slot.name);
       this.tries.failUnstored(slot, this.#errorOf({ code: ErrorCode.QUOTA, message }));
       return;
     }
@@ -436,7 +452,7 @@ export class Execution {
   }
 
   #store(): void {
-    const steps = this.#core.outbox.slice(0, storeCountMax);
+    const steps = this.#core.feed.outbox.slice(0, storeCountMax);
     const { attempt, link, spans } = this.#shared;
     this.#storing = attempt.flow.acceptance
       .store(link, spans?.marked(steps) ?? steps)
@@ -445,13 +461,16 @@ export class Execution {
 
   #stored({ indexes, ids, length, refusal, isDraining, defersWaits }: StoreAnswer): void {
     this.#storing = undefined;
-    this.#core.stored(indexes, ids, length);
-    if (isDraining) this.#core.isDraining = true;
-    if (defersWaits) this.#core.deferWaits();
+    this.#core.feed.stored(indexes, ids, length);
+    if (isDraining) this.#core.on('drain');
+    if (defersWaits) {
+      this.#core.on('hold');
+      this.#core.takeBackWaits();
+    }
     this.#plan();
     if (refusal === undefined) return;
     const error = this.#errorOf(refusal);
-    const { kind, isUnknown } = this.#core.outbox[0]!;
+    const { kind, isUnknown } = this.#core.feed.outbox[0]!;
     const slot = this.#core.refused();
     const hasWorked = slot?.hasUndo && (isUnknown || kind === taskd.StepKind.STEP_KIND_RESULT);
     if (slot !== undefined) this.#shared.spans?.refused(slot.name, error);
@@ -462,11 +481,11 @@ export class Execution {
 
   #read(): void {
     const core = this.#core;
-    const from = core.known;
+    const from = core.feed.known;
     this.#isReading = true;
     void this.#shared.link.read(from).then(({ entries, length, refusal }) => {
       this.#isReading = false;
-      core.read(from, entries, length);
+      core.feed.read(from, entries, length);
       if (entries.length > 0 && this.#state === 'running') this.suspension.stopLingering();
       if (refusal !== undefined) this.#unlink(new TaskdError(refusal.code, refusal.message));
       else if (core.isLoaded && this.#state === 'running') this.#asks.enterEarly();

@@ -3,35 +3,18 @@
  * thread or process, or to a journal in memory. See steps.proto.
  */
 import type { ErrorCode } from '../../base/errors.js';
+import type { JournalEntry, Step, ValuePlace } from '../../model/journal/entry.js';
 import type { CheckedPast } from '../../model/past-check.js';
 import type { PayloadCodec } from '../../model/payload.js';
+import type { RunOrigin } from '../../model/step-keys.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 
-/** `value` and `child.arguments` are bytes of any size: the link moves large ones to and from artifacts. */
-export type Step = taskd.Step.$Properties;
+export type { JournalEntry, Step, ValuePlace };
 
 export type LeftOff = taskd.LeftOff.$Properties;
 
 export type SignalsRead = taskd.SignalsRead.$Properties;
-
-/** As `StepEntry`. Absent fields of `step` are null or undefined, never inherited defaults. */
-export interface JournalEntry {
-  /** 0 unless a worker has stored the entry. */
-  readonly id: number;
-  readonly step: Step;
-  readonly childRun?: string;
-  /** Absent if this execution has just stored the entry. */
-  readonly appendMs?: number;
-  /** Set if `step` lacks its value. `JournalLink.load` gives that. */
-  readonly leftOut?: ValuePlace;
-}
-
-/** `id` is that of the entry, or of the wait that it closes. After a lease's end, the index may be another entry's. */
-export interface ValuePlace {
-  readonly index: number;
-  readonly id: number;
-}
 
 export function placeOfValue({ id, step }: Pick<JournalEntry, 'id' | 'step'>, index: number): ValuePlace {
   return { index, id: id || step.closes! };
@@ -48,18 +31,13 @@ export function isLoadable({ value, valueArtifact, isStatus }: Step): boolean {
 export type LoadedValue = { readonly value: Uint8Array; readonly refusal?: never } | { readonly refusal: Refusal };
 
 /** What a dispatch says about the journal. As `JournalHead`, but also for a run that has no journal yet. */
-export interface JournalStart extends CheckedPast {
+export interface JournalStart extends CheckedPast, RunOrigin {
   readonly length: number;
-  readonly shard: number;
-  readonly originRun: number;
-  readonly originMs: number;
   readonly isCancelled: boolean;
   readonly isUndoing?: boolean;
   readonly beginsStepsAfterCancel?: boolean;
   readonly error?: string;
   readonly errorCopy?: string;
-  readonly stableRun?: number | undefined;
-  readonly stableMs?: number;
   readonly seenEntries?: number;
   readonly answeredEntries?: number;
   readonly busyMs?: number;
@@ -154,6 +132,8 @@ export interface JournalLink {
    * resolves when it would, and has passed that on.
    */
   permit?(): Promise<void> | undefined;
+  /** Asks the scheduler whether a pause or a throttle still holds the run's steps back. Without this method, none does. */
+  isHeld?(): Promise<boolean>;
   /** Resolves when the steps are on disk. */
   store(steps: readonly Step[]): Promise<StoreAnswer>;
   /** Returns entries from the index `from` on. If there is none, waits for one; it may give up, and return none. */

@@ -34,7 +34,7 @@ export function messageOf(shared: Shared, ask: Ask, signal: Step, leave: BadSign
       const remedy = 'an earlier execution has gone on with it, so remove the rule that now fails';
       throw error instanceof Mismatched ? invalid(`${error.message}: ${remedy}`) : error;
     }
-    const opening = taskd.Step.encode(slot.opening!).finish();
+    const opening = taskd.Step.encode(slot.stored!.opening!).finish();
     return void leave({ refusedSignal: { wait: slot.firstId, opening, error: (error as Error).message } });
   };
   try {

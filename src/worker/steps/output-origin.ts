@@ -58,9 +58,9 @@ export class OutputOrigin {
     return this.#tries.has(scope as StepTry) ? (scope as StepTry) : undefined;
   }
 
-  /** The processor is about to get the outcome with this place in the journal. */
-  handed(place: number): void {
-    this.#isNew ||= Math.ceil(place) >= this.#seenEntries;
+  /** The processor is about to get this outcome. One that catches up may be new in the middle of code that repeats its output. */
+  handed({ place, isCatchUp }: { readonly place: number; readonly isCatchUp: boolean }): void {
+    this.#isNew ||= !isCatchUp && Math.ceil(place) >= this.#seenEntries;
     if (this.#tries.size === 0) return;
     this.#isReacting = true;
     afterMicrotasks(() => {

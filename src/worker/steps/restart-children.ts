@@ -25,9 +25,9 @@ export class RestartChildren {
     const { core, clock } = this.#shared;
     const nextTurn = (): Promise<void> => new Promise((resolve) => clock.defer(resolve));
     for (let seen = 0; seen < this.calls.length; await nextTurn()) {
-      // Only the journal tells whether the flow is halfway.
+      // Only the journal tells whether the flow has old rules.
       if (!core.isLoaded) await new Promise<void>((resolve) => this.#asks.whenLoaded(resolve));
-      if (core.isHalfway) return;
+      if (core.hasOldRules) return;
       const calls = this.calls.slice(seen, (seen = this.calls.length));
       await Promise.all(calls.map((call) => this.#endOf(call)));
     }

@@ -11,9 +11,8 @@ import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { storePayload } from '../../client/artifacts/payload-artifacts.js';
 import type { PayloadCodec } from '../../model/payload.js';
-import { ownRelease } from '../../model/releases.js';
-import { replayRulesConversations } from '../../model/replay-rules.js';
-import { needsConversations } from '../../model/step-kinds.js';
+import { releaseFor } from '../../model/releases.js';
+import { rulesOfEntry } from '../../model/step-kinds.js';
 import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
@@ -185,6 +184,7 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#suspended.remove(attempt);
     return {
       permit: () => (this.#isInformed(lease) ? undefined : this.#untilInformed(lease)),
+      isHeld: () => this.#isHeld(lease),
       store: (steps) => this.#store(lease, steps),
       read: (from) => this.#read(lease, from),
       load: (place) => this.#load(lease, place),
@@ -325,6 +325,17 @@ export class SessionSteps implements StepHost<Attempt> {
     }
   }
 
+  async #isHeld(lease: Lease): Promise<boolean> {
+    const { attempt, sequence } = lease;
+    const { shard, run, token } = attempt;
+    // A hold that comes meanwhile sets this again.
+    delete attempt.isHeld;
+    const asking = this.#connectionFor(lease)?.call(storeSteps, { shard, leases: [{ run, token, sequence }] });
+    const answer = (await asking?.catch(() => undefined))?.message.leases[0];
+    if (answer === undefined || answer.code || answer.isPaused) attempt.isHeld = true;
+    return attempt.isHeld === true;
+  }
+
   // ---- storing
 
   async #store(lease: Lease, given: readonly Step[]): Promise<StoreAnswer> {
@@ -332,8 +343,8 @@ export class SessionSteps implements StepHost<Attempt> {
     // A stored step is not executed again, so its output must be stored first.
     const refusal = lease.attempt.output && (await lease.attempt.output.link.flush()).refusal;
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
-    if (this.#rules < replayRulesConversations && given.some(needsConversations)) {
-      const tooOld = await this.#rulesRefusal(lease);
+    if (given.some((step) => rulesOfEntry(step) > this.#rules)) {
+      const tooOld = await this.#rulesRefusal(lease, given);
       if (tooOld !== undefined) return { indexes: [], ids: [], length: 0, refusal: tooOld };
     }
     const steps: Step[] = [];
@@ -357,14 +368,15 @@ export class SessionSteps implements StepHost<Attempt> {
   }
 
   /** The HTTP API also works while the servers' upgrade is incomplete. An older scheduler would store a step without the fields that it doesn't know. */
-  async #rulesRefusal(lease: Lease): Promise<Refusal | undefined> {
+  async #rulesRefusal(lease: Lease, steps: readonly Step[]): Promise<Refusal | undefined> {
     try {
       this.#rules = (await this.#readNow(lease, lease.length)).rules;
     } catch (error) {
       return refusalOf(error, "the steps can't be stored");
     }
-    if (this.#rules >= replayRulesConversations) return undefined;
-    const message = `cancel, reject and about need servers of ${ownRelease.name}: complete their upgrade`;
+    const step = steps.find((each) => rulesOfEntry(each) > this.#rules);
+    if (step === undefined) return undefined;
+    const message = `"${step.name}" needs servers of ${releaseFor(rulesOfEntry(step)).name}: complete their upgrade`;
     return { code: ErrorCode.UNSUPPORTED_VERSION, message };
   }
 

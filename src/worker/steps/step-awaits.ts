@@ -30,8 +30,6 @@ export class StepAwaits {
     const awaiters = (this.#awaiters ??= new Map<Ask, Set<StepTry>>());
     awaiters.set(ask, (awaiters.get(ask) ?? new Set<StepTry>()).add(begun));
     this.#shared.core.awaitedInSteps.add(slot);
-    this.#shared.core.awaitingSteps ??= () =>
-      new Set([...awaiters.values()].flatMap((tries) => [...tries].map(({ step }) => step)));
     if (kind === 'step' || kind === 'call') return;
     const problem = `the function of a step awaits ${kind} "${name}", so the run keeps its slot, and other runs may get none`;
     this.#shared.attempt.flow.warnOnce(
@@ -58,7 +56,7 @@ export class StepAwaits {
 
   #reportCalls(calls: readonly Ask[]): void {
     if (calls.length === 0 && this.#callsInSteps === '') return;
-    const ids = calls.map(({ slot }) => slot!.wait!.id);
+    const ids = calls.map(({ slot }) => slot!.waitId);
     if (ids.join() === this.#callsInSteps) return;
     this.#callsInSteps = ids.join();
     void this.#shared.link.awaitsInStep?.(ids).then(() => {

@@ -102,8 +102,8 @@ export interface StepOptions<V = any, E = AnySends> extends UndoOptions<V, E>, C
    * Set this to false for a step that undoes work in a `catch`, such as a refund. Default: true.
    *
    * Only such steps begin after a cancel. A cancel doesn't interrupt them either: their signal isn't aborted, and their
-   * retries go on. Your code gets the cancel after all such steps have ended, in the other steps and waits that are open
-   * then, or else in the next one. So the step's function must not await another step or wait. A cancel with `force` ends
+   * retries go on. Your code gets the cancel after all such steps have ended, or after 10 s of one try, in the other steps and waits that are open
+   * then, or else in the next one. A cancel with `force` ends
    * the run all the same. A step with `undo` never begins a try after a cancel.
    */
   readonly cancellable?: boolean;
@@ -118,8 +118,17 @@ export interface StepOptions<V = any, E = AnySends> extends UndoOptions<V, E>, C
   readonly uses?: Costs | undefined;
 }
 
+/** The third argument of `context.sleep`. */
+export interface SleepOptions extends CatchUpOption {
+  /**
+   * Set this to false for a sleep or a wait that is part of undoing work in a `catch`, such as the pause before a refund. It
+   * then begins and goes on after a cancel. The run ends only once it is over, or the code no longer awaits it. Default: true.
+   */
+  readonly cancellable?: boolean;
+}
+
 /** The second argument of `context.waitFor`. */
-export interface WaitOptions extends CatchUpOption {
+export interface WaitOptions extends SleepOptions {
   /**
    * Takes only signals that were sent with the same `about`, such as the id of what is to be approved. It has the limits of a
    * label's value. Default: takes only signals without one.
@@ -134,7 +143,7 @@ export interface WaitOptions extends CatchUpOption {
   readonly until?: number | DateLike | undefined;
 }
 
-interface NoTimeLimit extends Pick<WaitOptions, 'about' | 'catchUp'> {
+interface NoTimeLimit extends Pick<WaitOptions, 'about' | 'cancellable' | 'catchUp'> {
   readonly timeoutMs?: undefined;
   readonly until?: undefined;
 }

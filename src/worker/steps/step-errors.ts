@@ -9,8 +9,8 @@ import { taskd } from '../../net/wire/generated/messages.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { copyOfThrown } from '../attempts/error-copy.js';
 import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
+import type { Slot } from './core/slot.js';
 import type { Step } from './journal-link.js';
-import type { Slot } from './slot.js';
 
 /**
  * A step has used up its retries, or a child has not succeeded. The failure is stored, so if this error leaves the
@@ -85,7 +85,7 @@ export function storedError({ error, errorName, errorCopy }: Step, classes: Clas
 }
 
 /** Returns what the step or call in `slot` rejects with after this FAILURE. @internal */
-export function errorOfOutcome({ name, kind, childRun }: Slot<unknown>, failure: Step, classes: Classes): Error {
+export function errorOfOutcome({ name, kind, stored }: Slot, failure: Step, classes: Classes): Error {
   if (failure.isOwnCancel) return neverUnhandled(new StepCancelled(name));
   if (failure.isCancel && !failure.errorCopy) return new AttemptStopped('cancelled');
   const error = storedError(failure, classes);
@@ -94,7 +94,7 @@ export function errorOfOutcome({ name, kind, childRun }: Slot<unknown>, failure:
     if (kind === 'step') error.stack += `\n${failedInStep(error, name)}`;
     return error;
   }
-  const failed = new StepFailed(name, error, kind === 'call' && childRun !== '' ? childRun : undefined);
+  const failed = new StepFailed(name, error, stored?.childRun || undefined);
   // The frames of this call are all taskd's own.
   const frames = framesOf(error);
   if (frames.length > 0) failed.stack = [`${failed.name}: ${failed.message}`, ...frames].join('\n');

@@ -1,8 +1,8 @@
 /** Pays for the tries of an execution's steps. `ExecutionCore` decides when, and which payments must be withdrawn. */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Ask, Shared } from './ask.js';
+import type { Slot } from './core/slot.js';
 import type { PayingStep, Refusal } from './journal-link.js';
-import type { Slot } from './slot.js';
 import type { StepTries } from './step-tries.js';
 
 export class StepPayments {
@@ -20,7 +20,7 @@ export class StepPayments {
 
   /** The step for which the run is suspended. */
   get awaited(): PayingStep | undefined {
-    const slot = this.#shared.core.firstUnpaid;
+    const slot = this.#shared.core.beginnings.firstUnpaid;
     return slot && { name: slot.name, uses: slot.ask!.uses! };
   }
 
@@ -32,20 +32,21 @@ export class StepPayments {
     this.#requests.set(slot, step);
     let { isWaiting, refusal } = await link.payments().pay(step);
     if (isWaiting && isLatest()) {
-      core.waitsToPay(slot);
+      core.beginnings.waitsToPay(slot);
       plan();
       refusal = await link.payments().paid(name);
     }
     if (!isLatest()) return;
     this.#requests.delete(slot);
-    if (refusal === undefined) core.paid(slot);
+    if (refusal === undefined) core.beginnings.paid(slot);
     else this.#refused(slot, refusal);
     plan();
   }
 
   /** Withdraws the payments of the steps that may not begin. `isOver`: none will. */
   review(isOver: boolean): void {
-    for (const slot of this.#shared.core.takeUnwanted(isOver)) {
+    const { core } = this.#shared;
+    for (const slot of core.beginnings.takeUnwantedPayments((each) => !isOver && core.isWanted(each))) {
       this.#requests.delete(slot);
       this.#shared.link.payments().withdraw(slot.name);
     }

@@ -19,12 +19,20 @@ import { encodePayload, isRawBytes, type PayloadFormat, ways } from '../../model
 import { signalAboutProblem } from '../../model/policy-rules.js';
 import { attemptsDefault, ladderDefaultMs } from '../../model/retry-defaults.js';
 import { catalogue } from '../../model/setting-catalogue.js';
+import { listWaitName, waitName } from '../../model/step-keys.js';
 import { statusBytesMax, stepNameLengthMax, waitNamesMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Step, Uses } from './journal-link.js';
-import type { CatchUpOption, ChildRun, StepInfo, StepOptions, UndoOptions, WaitOptions } from './step-context.js';
-import { listWaitName, waitName } from './step-keys.js';
+import type {
+  CatchUpOption,
+  ChildRun,
+  SleepOptions,
+  StepInfo,
+  StepOptions,
+  UndoOptions,
+  WaitOptions,
+} from './step-context.js';
 
 const { StepKind } = taskd;
 
@@ -58,8 +66,14 @@ const stepOptions: OptionNames<StepOptions> = {
 };
 const inRetry = 'write retry: { attemptsMax, delaysMs }';
 const stepRemedies = { attemptsMax: inRetry, delaysMs: inRetry, retries: inRetry, attempts: inRetry };
-const waitOptions: OptionNames<WaitOptions> = { about: true, timeoutMs: true, until: true, catchUp: true };
-const sleepOptions: OptionNames<CatchUpOption> = { catchUp: true };
+const waitOptions: OptionNames<WaitOptions> = {
+  about: true,
+  timeoutMs: true,
+  until: true,
+  cancellable: true,
+  catchUp: true,
+};
+const sleepOptions: OptionNames<SleepOptions> = { cancellable: true, catchUp: true };
 const { idempotencyKey: _key, idempotencyMs: _keyMs, debounce: _debounce, ...sharedNames } = submissionNames;
 const childOptions: OptionNames<ChildRun> = {
   ...sharedNames,
@@ -94,6 +108,11 @@ export function catchUpOf(kind: string, name: string, given: unknown, options: u
   for (const holder of holders) if (!isTask(holder)) catchUp ??= (holder as CatchUpOption | undefined)?.catchUp;
   if (catchUp !== undefined) checkBoolean(catchUp, `catchUp of ${kind} "${name}"`);
   return catchUp;
+}
+
+export function isCancellableWait(kind: string, name: string, options: SleepOptions | undefined): boolean {
+  checkBoolean(options?.cancellable, `cancellable of ${kind} "${name}"`);
+  return options?.cancellable !== false;
 }
 
 export function stepWork(

@@ -75,7 +75,7 @@ export class StepTimeouts {
     const { clock, core } = this.#shared;
     const late = { ask, untilMs: clock.monotonicMs() + lateTryMs, onReleased };
     this.#late.set(begun, late);
-    core.lateTryBegan(ask.slot!);
+    core.beginnings.lateTryBegan(ask.slot!);
     this.#timers.set(
       begun,
       clock.timer(lateTryMs, () => this.#release(late)),
@@ -99,7 +99,7 @@ export class StepTimeouts {
     if (late === undefined) return;
     this.#late.delete(begun);
     this.ended(begun);
-    this.#shared.core.lateTryEnded(late.ask.slot!);
+    this.#shared.core.beginnings.lateTryEnded(late.ask.slot!);
     this.#release(late);
     this.#onLateEnded?.();
   }
@@ -109,6 +109,6 @@ export class StepTimeouts {
     if (late.onReleased === undefined) return;
     late.onReleased();
     late.onReleased = undefined;
-    this.#shared.core.lateTryReleased(late.ask.slot!);
+    this.#shared.core.beginnings.lateTryReleased(late.ask.slot!);
   }
 }

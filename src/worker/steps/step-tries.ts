@@ -4,8 +4,10 @@ import { abortAndWatch, peekReason, wasNoticed } from '../../base/noticed-signal
 import { isRetryError, meansThrow } from '../../base/thrown.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, isRawBytes, ways } from '../../model/payload.js';
+import { stepKey } from '../../model/step-keys.js';
 import { ownCancel } from '../../model/step-kinds.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import { afterMicrotasks } from '../../runtime/node/microtasks.js';
 import { inScope } from '../../runtime/node/scope.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import { callHandler } from '../../runtime/node/who-awaits.js';
@@ -13,12 +15,11 @@ import { wokenWithin } from '../../runtime/waiting.js';
 import { type EarlyThrottle, failureReport } from '../attempts/report.js';
 import { AttemptStopped, NonRetryable } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
+import type { Slot } from './core/slot.js';
 import type { Step } from './journal-link.js';
 import { OutputOrigin, type StepTry } from './output-origin.js';
-import type { Slot } from './slot.js';
 import type { StepInfo } from './step-context.js';
 import { failureStep, StepCancelled } from './step-errors.js';
-import { stepKey } from './step-keys.js';
 import type { StepWork } from './step-requests.js';
 import { StepTimeouts } from './step-timeouts.js';
 
@@ -35,6 +36,9 @@ export class StepTries {
   readonly #core: Shared['core'];
   #throttle: EarlyThrottle | undefined;
   #hasThrottledStep = false;
+  /** See `interrupt`. The error is set only while the code reacts to it. */
+  #interruption: Error | undefined;
+  #hasInterrupted = false;
   /** The number of executing tries that have paid, and what to call when none is left. */
   #paidTries = 0;
   #onPaidEnded: (() => void) | undefined;
@@ -49,7 +53,7 @@ export class StepTries {
 
   /** Of the throttles that the steps and the processor have thrown, the one that lasts longest. */
   longestThrottle(): EarlyThrottle | undefined {
-    if (this.#hasThrottledStep) this.#throttle!.knownEntries = this.#core.known;
+    if (this.#hasThrottledStep) this.#throttle!.knownEntries = this.#core.feed.known;
     return this.#throttle;
   }
 
@@ -104,6 +108,7 @@ export class StepTries {
       this.#timeouts?.ended(begun, ask);
       const reason = this.abortReason ?? ask.cancelReason;
       if (reason !== undefined && failure === undefined) failure = earlyReturn(begun, value, reason);
+      if (this.#interruption !== undefined) failure = { error: this.#interruption };
       const isUnknown = ask.undo !== undefined && this.#mayHaveWorked(begun, value, failure);
       if (begun.isLate) this.#follow(ask, work, begun);
       else if (work.uses !== undefined) link.payments().end(ask.name);
@@ -154,8 +159,8 @@ export class StepTries {
     return isInterrupted || begun.timeout !== undefined || failure.error instanceof AttemptStopped;
   }
 
-  #keyOf({ key, name }: Slot<Ask>): string {
-    return key || stepKey(this.#shared.attempt.flow.start, name);
+  #keyOf({ stored, name }: Slot<Ask>): string {
+    return stored?.key || stepKey(this.#shared.attempt.flow.start, name);
   }
 
   #infoOf(ask: Ask, begun: StepTry): StepInfo {
@@ -200,14 +205,14 @@ export class StepTries {
     // A failure that is stored only later must not count the late try again.
     const { isLate, ...fields } = stored;
     const unmark = (): void => {
-      if (isLate) this.#core.unmark(slot, true);
-      else if (slot.hasUndo && !fields.isUnknown) this.#core.unmark(slot);
+      if (isLate) this.#core.beginnings.unmark(slot, true);
+      else if (slot.hasUndo && !fields.isUnknown) this.#core.beginnings.unmark(slot);
     };
     const retryEntry = ({ delayMs }: { delayMs: number }): Step => {
       return { ...failure, kind: StepKind.STEP_KIND_RETRY, delayMs, idempotencyKey: this.#keyOf(slot) };
     };
     const isAborted = this.#core.isStopped && /^(AttemptStopped|AbortError|CanceledError)$/.test(failure.errorName!);
-    if (isAborted) {
+    if (isAborted || this.#hasInterrupted) {
       unmark();
       this.failUnstored(slot, thrown, fields);
       return;
@@ -220,7 +225,7 @@ export class StepTries {
     }
     const isStopped = this.#core.isStopped && !this.#outlastsStop(ask);
     // The execution that compensates ends the step, with the cancel and this error.
-    if (isStopped && this.#core.isCancelling) {
+    if (isStopped && this.#core.state.stop === 'cancel') {
       this.#core.store(slot, retryEntry({ delayMs: 0 }));
       return;
     }
@@ -259,14 +264,27 @@ export class StepTries {
     this.#shared.plan();
   }
 
+  /**
+   * A request is about to reject with `error`, although it has not failed. A try that ends in reaction to that has no result,
+   * even if it has caught the error. And no later failure of a try is stored, because a `finally` may have caused it.
+   */
+  interrupt(error: Error): void {
+    if (this.#interruption !== undefined) return;
+    this.#interruption = error;
+    this.#hasInterrupted = true;
+    afterMicrotasks(() => {
+      this.#interruption = undefined;
+    });
+  }
+
   abort(reason: Error): void {
     this.abortReason ??= reason;
-    for (const { ask } of [...this.#core.executing])
+    for (const { ask } of [...this.#core.beginnings.executing])
       if (ask!.controller !== undefined && !this.#outlastsStop(ask!)) abortAndWatch(ask!.controller, this.abortReason);
   }
 
   #outlastsStop(ask: Ask): boolean {
-    return this.#core.isCancelling && !ask.isCancellable;
+    return this.#core.state.stop === 'cancel' && !ask.isCancellable;
   }
 }
 

@@ -5,10 +5,11 @@
  * - If it fails, they stay no longer, or a leftover timer would fail a flow that only waits. If it keeps failing, the
  *   scheduler waits longer each time, and shows the error on the run.
  *
- * An execution that *gives up*, because its code doesn't fit the run or refuses a signal, rejects all requests. So only a request for a step that
- * it has missed wakes that run.
+ * An execution *gives up* if its code doesn't fit the run, or refuses a signal. It then rejects all requests, and wakes the run
+ * only if the code comes to the step that it had missed.
  */
 import { thrownLine } from '../../base/user-code.js';
+import type { PastCheck } from '../../model/past-check.js';
 import { stepsMax } from '../../model/steps.js';
 import type { Timer } from '../../runtime/clock.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
@@ -40,7 +41,7 @@ export class Suspension {
     const linger = { isOver: false };
     this.linger = linger;
     const offerSlot = (): void => {
-      void link.linger(core.lingerMs(clock.wallMs()), core.mayBeAtWork).then(() => {
+      void link.linger(core.lingerMs(clock.wallMs()), core.outcomes.mayBeAtWork).then(() => {
         linger.isOver = true;
         plan();
       });
@@ -60,10 +61,9 @@ export class Suspension {
 
   suspend(isReady: boolean, throttle: EarlyThrottle | undefined, awaited: PayingStep | undefined): void {
     const { attempt, core, link } = this.#shared;
-    core.observer = undefined;
     this.#busyTimer?.cancel();
-    const { known } = core;
-    this.hasGivenUp = !isReady && (core.leavesWith ?? core.mismatch) !== undefined;
+    const { known } = core.feed;
+    this.hasGivenUp = !isReady && core.givesUp;
     attempt.flow.leftOff = core.leftOff(this.hasGivenUp ? 'gives up' : 'suspends');
     const report = (): void => {
       attempt.flow.throttle = throttle?.report;
@@ -73,24 +73,17 @@ export class Suspension {
     if (!this.hasGivenUp) return;
     // Promises that never settle would block a limiter that runs share.
     void this.#reported.then(() => {
-      for (const { reject } of this.#shared.unsettled) reject(this.#givenUp());
+      for (const { reject } of this.#shared.unsettled) reject(givenUp(core.mismatch));
     });
   }
 
   /** Answers a request after the execution has given up. A loop that catches each error gets a turn for each, and an end. */
   refuse(name: string): Promise<never> {
-    if (this.#shared.core.pastCheck!.misses(name)) this.#wakeForWork();
+    if (this.#shared.core.pastCheck.misses(name)) this.#wakeForWork();
     const isAnswered = ++this.#refusals <= stepsMax;
-    return new Promise((_, reject) => isAnswered && this.#shared.clock.defer(() => reject(this.#givenUp())));
-  }
-
-  #givenUp(): Error {
-    const { step, missing } = this.#shared.core.mismatch ?? {};
-    const text =
-      step === undefined
-        ? 'this worker refuses a signal, so the run goes on in another execution'
-        : `the code has come to the new step "${step}", but not to the stored step "${missing}", so the run waits for code that fits it`;
-    return neverUnhandled(new AttemptStopped('lease-lost', text));
+    return new Promise(
+      (_, reject) => isAnswered && this.#shared.clock.defer(() => reject(givenUp(this.#shared.core.mismatch))),
+    );
   }
 
   /** The processor has made a request or returned. Warns if the run had already stayed longer for such work. */
@@ -116,4 +109,13 @@ export class Suspension {
     void this.#reported?.then(() => this.#shared.attempt.wentOn(busyMs, warning));
     this.#reported = undefined;
   }
+}
+
+/** What the requests of an execution that gives up reject with. Without a mismatch, it has refused a signal. */
+export function givenUp(mismatch: PastCheck['mismatch'] | undefined): Error {
+  const text =
+    mismatch === undefined
+      ? 'this worker refuses a signal, so the run goes on in another execution'
+      : `the code has come to the new step "${mismatch.step}", but not to the stored step "${mismatch.missing}", so the run waits for code that fits it`;
+  return neverUnhandled(new AttemptStopped('lease-lost', text));
 }

@@ -6,8 +6,8 @@
 import { asBuffer } from '../../base/bytes.js';
 import { untypedCopy } from '../../model/copied-error.js';
 import { isPlainlyBytes } from '../../model/payload.js';
-import { replayRulesConversations, replayRulesLibraries } from '../../model/replay-rules.js';
-import { needsConversations } from '../../model/step-kinds.js';
+import { replayRulesLibraries } from '../../model/replay-rules.js';
+import { rulesOfEntry } from '../../model/step-kinds.js';
 import { areOfCodec, areOfCodedBytes, untypedTypes } from '../../model/values/detached.js';
 import { mayHaveBigints } from '../../model/values/exact-json.js';
 import { hasTrailer, splitPayload } from '../../model/values/trailer.js';
@@ -46,7 +46,8 @@ export class TypedValues {
     // The code doesn't get a status or a reply back.
     if (step.value && !step.isStatus && step.repliesTo == null)
       this.#hasAny ||= step.isBytes ? this.#isProxy : hasTrailer(step.value) && this.#differs(step.value);
-    if (needsConversations(step)) return { ...step, libraryRules: replayRulesConversations };
+    const libraryRules = rulesOfEntry(step);
+    if (libraryRules > 0) return { ...step, libraryRules };
     return this.#hasAny && !step.libraryRules ? { ...step, libraryRules: replayRulesLibraries } : step;
   }
 

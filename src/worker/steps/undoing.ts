@@ -8,7 +8,8 @@
  * The code may have changed, or may hang. So 1 and 2 each end after `patienceMs` without progress.
  */
 import { describeThrown } from '../../base/thrown.js';
-import { MarkState, Marks } from '../../model/marks.js';
+import type { StoredStep } from '../../model/journal/stored-step.js';
+import { type Mark, MarkState } from '../../model/marks.js';
 import { undoingStepsMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -18,10 +19,10 @@ import { AttemptStopped, errorTextMax } from '../attempts/run-error.js';
 import type { Ask, Shared } from './ask.js';
 import { type Asks, valueOfOutcome } from './asks.js';
 import type { JournalEntry, JournalStart, Step, ValuePlace } from './journal-link.js';
+import { patienceMs } from './stalls.js';
 import type { StepInfo } from './step-context.js';
 import type { StepFailed } from './step-errors.js';
 
-const patienceMs = 10_000;
 /** Each of the two waits takes at most this part of the time that the attempt has left, so that the undos have the rest. */
 const patienceShare = 0.25;
 /** Code that catches the cancel in a loop stores an entry in each round. It must leave room for those of the undos. */
@@ -44,10 +45,9 @@ export class Undoing {
   hasBegun = false;
   readonly #shared: Shared;
   readonly #asks: Asks;
-  readonly #marks = new Marks();
   readonly #load: LoadValue;
-  /** The results of marked steps by their names, and of children by the ids of their marked calls. */
-  readonly #results = new Map<string | number, JournalEntry>();
+  /** The results of the steps and calls that have an undo, by name. */
+  readonly #results = new Map<string, JournalEntry>();
   /** The marks of the steps to undo that the code has not asked for, by name. Undefined until the journal was read. */
   #unreached: Set<string> | undefined;
   /** For each step and call with an undo that the code has asked for: begins that undo. */
@@ -61,36 +61,35 @@ export class Undoing {
     this.#load = load;
     this.#shared = shared;
     this.#asks = asks;
-    shared.core.cancelMode = 'seeking';
     asks.onEntered = (ask) => this.#entered(ask);
     shared.attempt.defer(() => this.#timer?.cancel());
   }
 
   /** Call this for each entry of the journal, in order. */
-  applied(entry: JournalEntry): void {
-    const { id, step } = entry;
-    const isResult = step.kind === taskd.StepKind.STEP_KIND_RESULT;
-    if (id !== 0) this.#marks.stored(step, id);
-    else if (isResult) this.#marks.childEnded(step.closes!, { outcome: 'succeeded' });
-    const key = id === 0 ? step.closes! : step.name!;
-    if (isResult && this.#marks.has(key)) this.#results.set(key, entry);
-    if (!step.isCancel) this.#progressed();
+  applied(entry: JournalEntry, stored: StoredStep | undefined): void {
+    if (stored?.hasUndo && stored.outcome === entry.step) this.#results.set(stored.name, entry);
+    if (!entry.step.isCancel) this.#progressed();
   }
 
   /** Call this at the end of each turn. */
   review(): void {
     const { core } = this.#shared;
     if (!core.isLoaded) return;
-    if (core.cancelMode === 'seeking' && this.#unreachedNames.size === 0) this.#stopSeeking();
-    if (core.storedCount >= cancelsUntil) core.cancelMode = 'ignoring';
+    if (core.state.cancel === 'seeking' && this.#unreachedNames.size === 0) this.#stopSeeking();
+    if (core.feed.storedCount >= cancelsUntil) core.on('code given up');
     if (this.#isInUndo) return;
-    const isCodeOver = core.cancelMode === 'ignoring' || (core.cancelMode === 'cancelling' && this.hasProcessorEnded);
+    const { cancel } = core.state;
+    const isCodeOver = cancel === 'ignoring' || (cancel === 'cancelling' && this.hasProcessorEnded);
     if (isCodeOver && core.isAtRest) this.#undoNext();
     else this.#timer ??= this.#shared.clock.timer(this.#patienceMs, () => this.#losePatience());
   }
 
   get #unreachedNames(): Set<string> {
-    return (this.#unreached ??= new Set(this.#marks.withState(MarkState.DONE).map(({ name }) => name)));
+    return (this.#unreached ??= new Set(this.#marksToUndo.map(({ name }) => name)));
+  }
+
+  get #marksToUndo(): Readonly<Mark>[] {
+    return this.#shared.core.journal.marks?.withState(MarkState.DONE) ?? [];
   }
 
   get #patienceMs(): number {
@@ -118,7 +117,7 @@ export class Undoing {
   }
 
   #stopSeeking(): void {
-    this.#shared.core.cancelMode = 'cancelling';
+    this.#shared.core.on('undos found');
     this.#progressed();
     this.#shared.plan();
   }
@@ -127,30 +126,31 @@ export class Undoing {
     const { core, plan } = this.#shared;
     this.#timer = undefined;
     plan();
-    if (core.executing.size > 0) return;
-    if (core.cancelMode === 'seeking') this.#stopSeeking();
-    else core.cancelMode = 'ignoring';
+    if (core.beginnings.executing.size > 0) return;
+    if (core.state.cancel === 'seeking') this.#stopSeeking();
+    else core.on('code given up');
   }
 
   #undoNext(): void {
     const { attempt, plan } = this.#shared;
     this.hasBegun = true;
     this.#progressed();
-    const left = (this.#left ??= this.#marks.withState(MarkState.DONE));
+    const left = (this.#left ??= this.#marksToUndo);
     const index = left.findLastIndex(({ name }) => this.#undos.has(name));
     if (index === -1) {
       attempt.flow.endWith(new Undone(attempt.flow.start));
       return;
     }
     const { id, name } = left[index]!;
-    const key = this.#results.has(id) ? id : name;
-    const result = this.#results.get(key)!;
+    const result = this.#results.get(name)!;
     if (result.leftOut !== undefined) {
-      this.#load(result.leftOut, (value) => this.#results.set(key, { id: result.id, step: { ...result.step, value } }));
+      this.#load(result.leftOut, (value) =>
+        this.#results.set(name, { id: result.id, step: { ...result.step, value } }),
+      );
       return;
     }
     left.splice(index, 1);
-    this.#results.delete(key);
+    this.#results.delete(name);
     const { promise, slot } = this.#undos.get(name)!(id, result.step);
     const ended = (): void => {
       this.#isInUndo = false;
@@ -159,7 +159,7 @@ export class Undoing {
     this.#isInUndo = true;
     promise.then(ended, (error: unknown) => {
       // The attempt was stopped, or the journal has refused an entry. The next execution tries this undo again.
-      if (slot?.state !== 'done' || slot.isUnstored) return attempt.flow.endWith(error as Error);
+      if (slot?.state !== 'done' || slot.unstoredEnd) return attempt.flow.endWith(error as Error);
       attempt.warn(`the undo of "${name}" has failed: ${describeThrown((error as StepFailed).cause, errorTextMax)}`);
       return ended();
     });

@@ -2,7 +2,7 @@
 
 import { inEnglish } from '../../base/reason-sentences.js';
 import { rejectionOf } from '../../client/jobs/ask-rejected.js';
-import { stepList } from '../../client/jobs/step-list.js';
+import { stepList } from '../../model/journal/listed-step.js';
 import { isMarking } from '../../model/marks.js';
 import { type PayloadFormat, resultValue } from '../../model/payload.js';
 import { parseRunId } from '../../model/run-id.js';

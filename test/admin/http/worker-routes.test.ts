@@ -1,7 +1,7 @@
 /** The handlers for HTTP workers and their steps. */
 import { retryDelayMsMax } from '../../../src/model/job-definition.js';
+import { stableId } from '../../../src/model/step-keys.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
-import { stableId } from '../../../src/worker/steps/step-keys.js';
 import type { Values } from '../../support/options/row.js';
 import t from '../../support/tap.js';
 import { ask, bytes, falsyValues, iso, type Row, testRows } from './route-rig.js';

@@ -105,17 +105,17 @@ t.test('a step that awaits a wait is warned of, and a cancel ends it', async (t)
   t.match(executed.report, { outcome: taskd.Outcome.OUTCOME_CANCELLED });
 });
 
-t.test('after a cancel, the code sees nothing until all steps have ended', async (t) => {
+t.test('after a cancel, the code sees nothing until all steps have ended, or have stalled', async (t) => {
   for (const options of [{}, { retry: {} }]) {
     const journal = new FakeJournal();
     const seen: string[] = [];
     const executed = await journal.run(({ step }) =>
-      Promise.all([step('quick', untilAborted, options), step('slow', () => elapse(journal.clock, 60_000))]).catch(
+      Promise.all([step('quick', untilAborted, options), step('slow', () => elapse(journal.clock, 9_000))]).catch(
         ({ name }) => seen.push(name),
       ),
     );
     executed.attempt.stop('cancelled');
-    await journal.clock.advance(59_999);
+    await journal.clock.advance(8_999);
     t.same([seen, executed.attempt.flow.delaysUndoing], [[], true]);
     await journal.clock.advance(1);
     t.same([seen, journal.listed], [['AttemptStopped'], ['RESULT slow']]);

@@ -1,10 +1,10 @@
 /** Lets a worker's library try new code on copies of unfinished runs. These routes store nothing. */
 import { z } from 'zod';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { idempotencyBase } from '../../../model/step-keys.js';
 import { stepNameLengthMax } from '../../../model/steps.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
 import { openRunsOf, type Reader, RunCopy } from '../../../worker/steps/run-copy.js';
-import { idempotencyBase } from '../../../worker/steps/step-keys.js';
 import { HttpSteps } from '../http-steps.js';
 import type { HttpRun } from '../http-worker.js';
 import { namedObject } from '../named-shapes.js';
@@ -96,7 +96,7 @@ async function loaded(
   if (known && (known.entries !== start.length || known.idempotencyBase !== idempotencyBase(start)))
     throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has gone on since it was copied: get a new copy`);
   const steps = new HttpSteps(copy, start, () => {}, true);
-  const stored = { steps: await steps.load(), entries: start.length, undos: [], isHalfway: steps.isHalfway };
+  const stored = { steps: await steps.load(), entries: start.length, undos: [], hasOldRules: steps.hasOldRules };
   const { processor, arguments: bytes } = copy.run;
   return { run: { leaseToken: 0, processor, arguments: bytes, context: new AttemptContext(attempt), stored }, steps };
 }

@@ -3,10 +3,10 @@ import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
 import { runLinks } from '../../../model/answers/runs.js';
 import { isStrict } from '../../../model/flow-rules.js';
+import { idempotencyBase, stableId } from '../../../model/step-keys.js';
 import { payloadFields } from '../../../text/payload-fields.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import { AttemptContext } from '../../../worker/attempts/attempt.js';
-import { idempotencyBase, stableId } from '../../../worker/steps/step-keys.js';
 import { shapeOf } from '../answer-shapes.js';
 import type { HttpRun } from '../http-worker.js';
 import { namedObject } from '../named-shapes.js';
@@ -184,7 +184,7 @@ export function takenJson({
       steps: stored.steps.map(storedStepJson),
       entries: stored.entries,
       ...journalJson(context),
-      ...(stored.isHalfway && { isHalfway: true }),
+      ...(stored.hasOldRules && { isHalfway: true }),
       ...(flow.start.isUndoing && { isUndoing: true, undos: [...stored.undos] }),
     }),
   } satisfies z.infer<typeof shape>;

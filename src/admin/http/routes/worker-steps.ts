@@ -4,12 +4,13 @@ import { z } from 'zod';
 import { withoutUrlSecrets } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { traceparentFormat, traceparentLength } from '../../../base/traceparent.js';
-import type { ListedStep } from '../../../client/jobs/step-list.js';
 import { budgetsMax } from '../../../model/budget-rules.js';
 import { checkedUsed, checkedUses } from '../../../model/budgets.js';
 import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-definition.js';
+import type { ListedStep } from '../../../model/journal/listed-step.js';
 import type { PastCheck } from '../../../model/past-check.js';
 import { signalAboutProblem } from '../../../model/policy-rules.js';
+import { isTimeName, listWaitName, replyName, statusName, timeName, waitName } from '../../../model/step-keys.js';
 import { openingKinds } from '../../../model/step-kinds.js';
 import { stepNameLengthMax, stepsMax, waitNamesMax } from '../../../model/steps.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -17,21 +18,13 @@ import { payloadFields } from '../../../text/payload-fields.js';
 import { RawJson } from '../../../text/raw-json.js';
 import { errorTextMax } from '../../../worker/attempts/run-error.js';
 import type { Step } from '../../../worker/steps/journal-link.js';
-import {
-  isTimeName,
-  listWaitName,
-  replyName,
-  statusName,
-  timeName,
-  waitName,
-} from '../../../worker/steps/step-keys.js';
 import { checkStatusSize } from '../../../worker/steps/step-requests.js';
 import { valueForm } from '../../operations/steps.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
 import { type ErrorFields, errorCopyOf, errorFields, errorFieldsOf } from '../error-fields.js';
 import { flaggedValueIn, payloadIn } from '../given-payload.js';
 import type { HttpExecution } from '../http-execution.js';
-import type { StepRequest, ToldStep } from '../http-steps.js';
+import type { StepRequest } from '../http-steps.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
 import { answered, payload, requested } from '../payload-shapes.js';
@@ -41,6 +34,7 @@ import { type ApiCall, type Route, route } from '../route.js';
 import { childSubmission, stepKind, stepState } from '../shapes.js';
 import { hasStandIn } from '../stand-ins.js';
 import { throttleFields, throttleIn } from '../throttle-shapes.js';
+import type { ToldStep } from '../told-steps.js';
 import { workOf } from '../work-body.js';
 
 const { StepKind } = taskd;
@@ -69,6 +63,10 @@ const inOrder = z
 const traced = { ...named, traceparent: workerSpan, inOrder, accepted };
 const unnamed = { leaseToken, traceparent: workerSpan, inOrder, accepted };
 const catchUp = z.boolean().optional().describe('It may begin in a run that has passed this place in the code');
+const cancellableWait = z
+  .boolean()
+  .optional()
+  .describe('If false, it also begins and goes on in a run with "isCancelled". Default: true');
 const entryCount = z
   .int()
   .min(0)
@@ -309,17 +307,24 @@ async function addOne(call: StepCall, request: StepRequest): Promise<StoredStepJ
   return storedStepJson(await withExecution(call, (execution) => execution.add(kind, step, number)));
 }
 
-const catchUpField = (catchUp: boolean | undefined): Pick<Step, 'isCatchUp'> => (catchUp ? { isCatchUp: true } : {});
+interface Manner {
+  readonly catchUp?: boolean | undefined;
+  readonly cancellable?: boolean | undefined;
+}
+
+function mannerFields({ catchUp, cancellable }: Manner): Pick<Step, 'isCatchUp' | 'isUncancellable'> {
+  return { ...(catchUp && { isCatchUp: true }), ...(cancellable === false && { isUncancellable: true }) };
+}
 
 /** The step has the name in the call's body, unless it has its own. */
 function add(
-  call: StepCall & { body: { name?: string; catchUp?: boolean | undefined } },
+  call: StepCall & { body: Manner & { name?: string } },
   kind: StepRequest['kind'],
   step: Step,
 ): Promise<StoredStepJson> {
   return addOne(call, {
     kind,
-    step: { ...step, name: step.name ?? call.body.name!, ...catchUpField(call.body.catchUp) },
+    step: { ...step, name: step.name ?? call.body.name!, ...mannerFields(call.body) },
     number: 1,
   });
 }
@@ -338,16 +343,17 @@ const sleepFields = {
   name: named.name,
   delayMs: duration.optional().describe('How long to sleep, counted from when the sleep is first stored'),
   until: instant.optional().describe('When the sleep ends, instead of delayMs'),
+  cancellable: cancellableWait,
   catchUp,
 };
 const groupedSleep = namedObject('GroupedSleep', sleepFields);
 
-function sleepRequest({ name, delayMs, until, catchUp }: z.infer<typeof groupedSleep>): StepRequest {
+function sleepRequest({ name, delayMs, until, ...manner }: z.infer<typeof groupedSleep>): StepRequest {
   if ((delayMs === undefined) === (until === undefined)) throw invalidBody('send either delayMs or until');
   const times = definedFields({ delayMs, untilMs: untilMsOf(until) });
   return {
     kind: 'sleep',
-    step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times, ...catchUpField(catchUp) },
+    step: { kind: StepKind.STEP_KIND_SLEEP, name, ...times, ...mannerFields(manner) },
     number: 1,
   };
 }
@@ -379,6 +385,7 @@ const waitFields = {
     ),
   timeoutMs: duration.optional().describe('Counted from when the wait is first stored. Default: no limit'),
   until: instant.optional().describe('Instead of timeoutMs. The wait still takes a signal that arrived before then'),
+  cancellable: cancellableWait,
   catchUp,
 };
 const groupedWait = namedObject('GroupedWait', waitFields);
@@ -391,7 +398,7 @@ function waitRequest({
   beforeEntry,
   timeoutMs: delayMs,
   until,
-  catchUp,
+  ...manner
 }: z.infer<typeof groupedWait>): StepRequest {
   if ((name === undefined) === (names == null)) throw invalidBody('send either name or names');
   if (delayMs !== undefined && until !== undefined) throw invalidBody('send timeoutMs or until, but not both');
@@ -404,7 +411,7 @@ function waitRequest({
   const fields = definedFields({ about, beforeEntry, delayMs, untilMs: untilMsOf(until) });
   return {
     kind: 'waitFor',
-    step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...fields, ...catchUpField(catchUp) },
+    step: { kind: StepKind.STEP_KIND_WAIT, ...signals, ...fields, ...mannerFields(manner) },
     number,
   };
 }
@@ -551,6 +558,10 @@ export const workerStepRoutes: readonly Route[] = [
         .optional()
         .describe('Only with "error". The marked try may have had its effect all the same, as after a timeout'),
       isLate,
+      cancellable: z
+        .boolean()
+        .optional()
+        .describe('With "retryAfterMs". If false, a cancel of the run does not end its tries. Default: true'),
       catchUp,
     }),
     status: 200,
@@ -731,7 +742,7 @@ export const workerStepRoutes: readonly Route[] = [
     handle: async (call) => {
       const { kind, name, isUnknown, isLate, catchUp } = call.body;
       if (kind !== 'waitFor' && name === undefined) throw invalidBody('send the name');
-      const fields = { name: name!, ...definedFields({ isUnknown, isLate }), ...catchUpField(catchUp) };
+      const fields = { name: name!, ...definedFields({ isUnknown, isLate }), ...mannerFields({ catchUp }) };
       const { step, number } = kind === 'waitFor' ? waitRequest(call.body) : { step: fields, number: 1 };
       const request = marked(call, { kind, step: { ...step, insteadOf: openingKinds[kind] }, number });
       return storedStepJson(await withExecution(call, (execution) => execution.cancel(request)));
@@ -766,7 +777,6 @@ export const workerStepRoutes: readonly Route[] = [
         kind: StepKind.STEP_KIND_CALL,
         child,
         ...definedFields({ app }),
-        ...(!call.body.cancellable && { isUncancellable: true }),
         ...(call.body.hasUndo && { hasUndo: true }),
         ...(call.body.keep && { keepsWork: true }),
       });

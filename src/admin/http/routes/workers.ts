@@ -89,7 +89,7 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
     .max(stepNameLengthMax)
     .optional()
     .describe(
-      'The first step or call without an undo that has not begun because the code had got the cancel. The run then has "isUndoIncomplete", unless it is undone because it has failed',
+      'The first step, call, sleep or wait without an undo that the cancel has dropped, and that followed the cancel or a caught failure. The run then has "isUndoIncomplete", unless it is undone because it has failed',
     ),
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   refusesArguments: z

@@ -652,7 +652,7 @@ export class ShardCore {
     if (row === 0) return stored;
     const { avoidance, lowMemory, monoMs } = this.#owner;
     if (lease.steps.some(isFailedTry) && avoidance.shouldMove(row, monoMs)) stored.shouldMove = true;
-    if (lowMemory.holds(row)) stored.isPaused = true;
+    if (lowMemory.holds(row) || (lease.steps.length === 0 && this.#state.throttles.holds(row))) stored.isPaused = true;
     return stored;
   }
 

@@ -43,6 +43,7 @@ const inServices = { testedIn: 'admin/http/worker-services' };
 const inPaging = { testedIn: 'admin/paging' };
 const inCopies = { testedIn: 'admin/http/open-runs' };
 const copyRows = { entries: inCopies, idempotencyBase: inCopies, trail: inCopies };
+const cancellable = { value: false, at: 'isUncancellable', as: true };
 const catchUp = { value: true, at: 'isCatchUp' };
 const inUndo = { testedIn: 'admin/http/worker-undo' };
 const inMailbox = { testedIn: 'admin/http/worker-mailbox' };
@@ -257,6 +258,7 @@ export const workerOperations: readonly Operation[] = [
       afterEntries: { value: 7, ...failed },
       isUnknown: inUndo,
       isLate: inUndo,
+      cancellable,
       catchUp,
     },
   },
@@ -266,6 +268,7 @@ export const workerOperations: readonly Operation[] = [
     given: { ...step.given, delayMs: 3_600_000 },
     rows: {
       ...stepRows,
+      cancellable,
       catchUp,
       delayMs: { value: 7_200_500 },
       until: { value: ahead, with: { delayMs: undefined, until: ahead } },
@@ -278,6 +281,7 @@ export const workerOperations: readonly Operation[] = [
       ...stepRows,
       number: { value: 2, with: { name: 'charge' }, refusal: /wait 1 for the signal|is still open/ },
       timeoutMs: { value: 7_200_500, at: 'delayMs' },
+      cancellable,
       catchUp,
       names: inMailbox,
       until: inMailbox,

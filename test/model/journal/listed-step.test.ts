@@ -1,4 +1,4 @@
-import { stepList } from '../../../src/client/jobs/step-list.js';
+import { stepList } from '../../../src/model/journal/listed-step.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import t from '../../support/tap.js';
 

@@ -1,22 +1,30 @@
 /** The idempotency keys of steps, and the names of the entries that users don't name. */
 
-import { uuidV5, uuidV8 } from '../../base/uuids.js';
-import { patchPrefix } from '../../model/past-check.js';
-import { stepNameLengthMax } from '../../model/steps.js';
-import type { JournalStart } from './journal-link.js';
+import { uuidV5, uuidV8 } from '../base/uuids.js';
+import { patchPrefix } from './past-check.js';
+import { stepNameLengthMax } from './steps.js';
+
+/** As in `JournalHead`, with the run's shard. */
+export interface RunOrigin {
+  readonly shard: number;
+  readonly originRun: number;
+  readonly originMs: number;
+  readonly stableRun?: number | undefined;
+  readonly stableMs?: number;
+}
 
 /** The namespace of a run's keys. */
-export function idempotencyBase({ shard, originRun, originMs }: JournalStart): string {
+export function idempotencyBase({ shard, originRun, originMs }: RunOrigin): string {
   return uuidV8(`${shard}:${originRun}:${originMs}`);
 }
 
 /** See `TaskContext.stableId`. */
-export function stableId({ shard, originRun, originMs, stableRun, stableMs }: JournalStart): string {
+export function stableId({ shard, originRun, originMs, stableRun, stableMs }: RunOrigin): string {
   return uuidV8(`stable ${shard}:${stableRun ?? originRun}:${stableRun === undefined ? originMs : stableMs}`);
 }
 
 /** An HTTP worker gets the base and computes this itself, so it is a function that each UUID library has. */
-export function stepKey(start: JournalStart, name: string): string {
+export function stepKey(start: RunOrigin, name: string): string {
   return uuidV5(idempotencyBase(start), name);
 }
 
@@ -64,6 +72,9 @@ function fitted(before: string, name: string, after: string): string {
   const whole = before + name + after;
   return whole.length <= stepNameLengthMax ? whole : before + uuidV8(name) + after;
 }
+
+/** The entry with which the HTTP API stores a cancel that has found no open wait. */
+export const cancelName = 'taskd.cancel';
 
 /** The entry in which a call of `restart` has got the cancel. `number` counts such calls from 1. */
 export function restartName(number: number): string {

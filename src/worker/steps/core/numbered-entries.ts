@@ -2,10 +2,10 @@
  * Finds the entries of waits for signals, of statuses and of times. The code doesn't name these, and a deploy may widen a wait or
  * remove a status, so their numbers alone don't tell which entry is meant.
  */
-import { addressOf } from '../../model/event-order.js';
-import { taskd } from '../../net/wire/generated/messages.js';
-import type { Step } from './journal-link.js';
-import { isTimeName, listWaitName, statusName, timeName, waitName } from './step-keys.js';
+import { addressOf } from '../../../model/event-order.js';
+import type { JournalReader } from '../../../model/journal/journal-reader.js';
+import type { AwaitedSignals, StoredStep } from '../../../model/journal/stored-step.js';
+import { isTimeName, listWaitName, statusName, timeName, waitName } from '../../../model/step-keys.js';
 
 interface StoredWait {
   readonly name: string;
@@ -37,28 +37,24 @@ export class NumberedEntries {
   readonly #times = new Map<string, number>();
   #timeNumber = 0;
 
-  static concerns({ kind, name, insteadOf, isStatus, isOwnCancel }: Step): boolean {
-    return !!isStatus || (isOwnCancel ? insteadOf : kind) === taskd.StepKind.STEP_KIND_WAIT || isTimeName(name);
+  /** Looks at the first `length` entries, which earlier executions have stored. */
+  constructor(journal: JournalReader, length: number) {
+    for (const stored of journal.steps.values()) {
+      const { name, firstIndex: index, signals } = stored;
+      if (index >= length) break;
+      if (stored.isStatus) this.#statuses.set(name, { index, value: stored.outcome!.value ?? new Uint8Array(0) });
+      else if (isTimeName(name)) this.#times.set(name, index);
+      else if (signals !== undefined) this.#addWait(stored, signals);
+      else continue;
+      this.#taken.add(name);
+    }
   }
 
-  /** Takes each entry that an earlier execution has stored and that this `concerns`, in order. */
-  read(step: Step, index: number): void {
-    const name = step.name!;
-    this.#taken.add(name);
-    if (step.isStatus) this.#statuses.set(name, { index, value: step.value ?? new Uint8Array(0) });
-    else if (isTimeName(name)) this.#times.set(name, index);
-    else this.#readWait(step, name, index);
-  }
-
-  #readWait(step: Step, name: string, index: number): void {
-    const signals = step.signalNames?.length ? step.signalNames : [step.signalName || name];
-    const wait = {
-      name,
-      signals,
-      about: step.about ?? '',
-      index,
-      isFoundBySignal: !!(step.isChecked || step.isCatchUp),
-    };
+  #addWait(
+    { name, firstIndex: index, isChecked, isCatchUp }: StoredStep,
+    { names: signals, about }: AwaitedSignals,
+  ): void {
+    const wait = { name, signals, about, index, isFoundBySignal: isChecked || isCatchUp };
     this.#waits.set(name, wait);
     for (const address of signals.map((signal) => addressOf(signal, wait.about))) {
       if (this.#bySignal.get(address)?.waits.push(wait) === undefined)
