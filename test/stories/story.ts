@@ -51,8 +51,14 @@ export interface Step extends Failing {
 
 export type Operation =
   | Step
-  | { readonly sleep: string; readonly hours: number }
-  | { readonly waitFor: string; readonly about?: string; readonly hours?: number; readonly untilHour?: number }
+  | { readonly sleep: string; readonly hours: number; readonly cancellable?: false; readonly catchUp?: true }
+  | {
+      readonly waitFor: string;
+      readonly about?: string;
+      readonly hours?: number;
+      readonly untilHour?: number;
+      readonly cancellable?: false;
+    }
   /** One wait for a list of signals. It gives `NAME: VALUE`. `untilHour` counts from the run's creation. */
   | { readonly oldest: string; readonly among: readonly string[]; readonly hours?: number; readonly untilHour?: number }
   /** Replies with this text to the latest message that a `waitFor` or an `oldest` outside races has given. */
@@ -92,8 +98,8 @@ export type Operation =
   /** `queued` begins each branch when the last has ended. `settled` waits for all before it throws. */
   | { readonly all: readonly Branch[]; readonly queued?: true; readonly settled?: true }
   | { readonly race: string; readonly of: readonly Branch[] }
-  /** Begins an operation, and keeps its promise for `join`. */
-  | { readonly keep: string; readonly promise: Operation }
+  /** Begins a branch, and keeps its promise for `join`. */
+  | { readonly keep: string; readonly promise: Branch }
   | { readonly join: string }
   /** Cancels the promise of a `keep`. */
   | { readonly stop: string; readonly kept: string }

@@ -5,11 +5,14 @@ import t from '../support/tap.js';
 import { checkStories } from './check.js';
 import { nodeKit } from './hosts/node-kit.js';
 import { needs } from './needs.js';
-import { uses } from './story.js';
+import { type Story, uses } from './story.js';
+import { stalls } from './table/stalls.js';
 import { stories } from './table.js';
 
-// An undoing waits 10 real seconds for a step that the code no longer reaches. node.long.test.ts plays those stories too.
-const quick = stories.filter((story) => !(uses(story.events, 'deploy') && uses(story.expect, 'left')));
+// A stall takes 10 real seconds, and so does an undo that the code no longer reaches. node.long.test.ts plays those stories too.
+const isSlow = (story: Story): boolean =>
+  stalls.includes(story) || (uses(story.events, 'deploy') && uses(story.expect, 'left'));
+const quick = stories.filter((story) => !isSlow(story));
 
 t.test('Node.js kit', (t) => checkStories(t, 'Node.js kit', nodeKit, quick));
 

@@ -1,6 +1,7 @@
 import type { Story } from './story.js';
 import { branches } from './table/branches.js';
 import { cancels } from './table/cancels.js';
+import { catches } from './table/catches.js';
 import { children } from './table/children.js';
 import { conversations } from './table/conversations.js';
 import { deploys } from './table/deploys.js';
@@ -9,6 +10,7 @@ import { output } from './table/output.js';
 import { payments } from './table/payments.js';
 import { replays } from './table/replays.js';
 import { signals } from './table/signals.js';
+import { stalls } from './table/stalls.js';
 import { steps } from './table/steps.js';
 import { undo } from './table/undo.js';
 
@@ -21,6 +23,8 @@ export const stories: readonly Story[] = [
   conversations,
   deploys,
   cancels,
+  catches,
+  stalls,
   undo,
   replays,
   output,

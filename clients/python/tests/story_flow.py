@@ -116,23 +116,24 @@ class Flow:
 
     def _begin(self, op: Json) -> Any:
         ctx, notes = self._ctx, self._notes
-        spared = {"cancellable": False} if "cancellable" in op else {}
+        manner = {"cancellable": False} if "cancellable" in op else {}
         match op:
             case {"step": name}:
                 retry = taskd.Retry(op["tries"], [HOUR / 3]) if "tries" in op else None
                 finish = _outcome if self._is_async else _without_loop
-                options = {"retry": retry, "uses": op.get("uses"), **spared, **self._undo_of(name, op)}
+                options = {"retry": retry, "uses": op.get("uses"), **manner, **self._undo_of(name, op)}
                 options["catch_up"] = op.get("catchUp")
                 options["timeout"] = 1 if "timesOut" in op else None
                 return ctx.step(name, lambda key: finish(self._in_step(op, key)), **options)
             case {"stable": name}:
                 return ctx.step(name, lambda _: notes.add("did", name, ctx.stable_id))
             case {"sleep": name, "hours": hours}:
-                return ctx.sleep(name, hours * HOUR)
+                return ctx.sleep(name, hours * HOUR, catch_up=op.get("catchUp"), **manner)
             case {"waitFor": name}:
                 # Only a wait with a list gives a message.
                 has_replies = any(f'"{each}":' in json.dumps(self._script["code"]) for each in ("reply", "reject"))
-                return ctx.wait_for([name] if has_replies else name, about=op.get("about"), **self._limit_of(op))
+                options = {"about": op.get("about"), **manner, **self._limit_of(op)}
+                return ctx.wait_for([name] if has_replies else name, **options)
             case {"oldest": _, "among": names}:
                 return ctx.wait_for(names, **self._limit_of(op))
             case {"reply": text, "isAwaited": False}:
@@ -149,7 +150,7 @@ class Flow:
                 return ctx.restart({**self._script, "code": code})
             case {"call": name, "child": code}:
                 script = {**self._script, "code": code, "isChild": True}
-                options = {"app": op.get("app"), "keep": "keepsWork" in op, **spared, **self._undo_of(name, op)}
+                options = {"app": op.get("app"), "keep": "keepsWork" in op, **manner, **self._undo_of(name, op)}
                 return ctx.call(name, "flow", script, attempts_max=op.get("attempts", 1), delays=[0.001], **options)
             case {"patched": name}:
                 return ctx.patched(name)

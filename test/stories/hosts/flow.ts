@@ -95,12 +95,12 @@ class Flow {
 
   #begin(op: Operation): unknown {
     const context = this.#context;
-    const spared = 'cancellable' in op ? { cancellable: false } : {};
+    const manner = 'cancellable' in op ? { cancellable: false } : {};
     if ('step' in op) {
       const retry = op.tries === undefined ? {} : { retry: { attemptsMax: op.tries, delaysMs: [hourMs / 3] } };
       return context.step(op.step, (info) => this.#inStep(op, info), {
         ...retry,
-        ...spared,
+        ...manner,
         ...this.#undoOf(op.step, op.undo),
         catchUp: op.catchUp,
         uses: op.uses,
@@ -109,10 +109,10 @@ class Flow {
     }
     if ('stable' in op) return context.step(op.stable, () => this.#notes.add('did', op.stable, context.stableId));
     if ('sleep' in op) {
-      const { sleep: name, hours } = op;
-      return context.sleep(name, hours * hourMs);
+      const { sleep: name, hours, catchUp } = op;
+      return context.sleep(name, hours * hourMs, { ...manner, catchUp });
     }
-    if ('waitFor' in op) return context.waitFor(op.waitFor, { about: op.about, ...this.#limitOf(op) });
+    if ('waitFor' in op) return context.waitFor(op.waitFor, { about: op.about, ...manner, ...this.#limitOf(op) });
     if ('oldest' in op) return context.waitFor(op.among, this.#limitOf(op));
     if ('reply' in op) {
       const stored = this.#message!.reply(op.reply);
@@ -125,7 +125,7 @@ class Flow {
     if ('call' in op) {
       const script = { ...this.#script, code: op.child, isChild: true, isUncancellable: op.cancellable === false };
       const retry = { attemptsMax: op.attempts ?? 1, delaysMs: [1] };
-      const options = { retry, ...spared, ...this.#undoOf(op.call, op.undo), ...(op.app && { app: op.app }) };
+      const options = { retry, ...manner, ...this.#undoOf(op.call, op.undo), ...(op.app && { app: op.app }) };
       return context.call(op.call, { processor: 'flow', arguments: script, keep: op.keepsWork, ...options });
     }
     if ('patched' in op) return context.patched(op.patched);

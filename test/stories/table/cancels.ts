@@ -96,7 +96,11 @@ export const cancels: readonly Story[] = [
     name: 'after a cancel, new sleeps and waits throw',
     code: booking([{ waitFor: 'paid' }], [{ try: [{ sleep: 'pause', hours: 1 }], catch: [{ waitFor: 'confirmed' }] }]),
     events: [{ waitingAt: 'paid', cancel: true }],
-    expect: { state: 'CANCELLED', got: { pause: 'throws the cancel', confirmed: 'throws the cancel' } },
+    expect: {
+      state: 'CANCELLED',
+      got: { pause: 'throws the cancel', confirmed: 'throws the cancel' },
+      left: ['pause'],
+    },
   },
   {
     name: 'a step that succeeds after the cancel gives its result, and the next one throws',

@@ -1,9 +1,43 @@
 /** What a watcher has left when code runs again: docs/guide/output.md. */
-import type { Operation, Story } from '../story.js';
+import type { Code, Operation, Story } from '../story.js';
 
 const pause: Operation = { sleep: 'pause', hours: 1 };
 
+/** A chat that asks for an approval. A deploy puts `added` after its first message. */
+function chat(added: Code): Code {
+  const answer = { step: 'answer', does: [{ emit: 'wait' }] };
+  return [
+    { waitFor: 'say' },
+    ...added,
+    { emit: 'refund' },
+    answer,
+    { emit: 'approve?' },
+    { waitFor: 'yes' },
+    { emit: 'paid' },
+  ];
+}
+
+const additions: Readonly<Record<string, Code>> = {
+  status: [{ status: 'thinking' }],
+  reply: [{ reply: 'got it' }],
+  'step with catchUp': [{ step: 'audit', catchUp: true }],
+  'step with catchUp and a retry': [{ step: 'audit', catchUp: true, tries: 2, fails: 1 }],
+  'sleep with catchUp': [{ sleep: 'breather', hours: 1, catchUp: true }],
+};
+
 export const output: readonly Story[] = [
+  ...Object.entries(additions).map(
+    ([what, added]): Story => ({
+      name: `a ${what} that a deploy adds repeats no output`,
+      code: [...chat([]), { reply: 'done' }],
+      events: [
+        { hour: 1, signal: 'say' },
+        { waitingAt: 'yes', deploy: [...chat(added), { reply: 'done' }] },
+        { hour: 3, signal: 'yes' },
+      ],
+      expect: { state: 'SUCCEEDED', output: 'refund wait approve? paid', warnings: 0 },
+    }),
+  ),
   {
     name: 'values in and outside steps come once and in order',
     code: [

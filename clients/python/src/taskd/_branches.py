@@ -59,7 +59,7 @@ class Branches:
         """Those that have got the run's cancel."""
         self._failed_below: set[Task | None] = set()
         """After that cancel: the parents of the branches that have failed."""
-        self._spared: set[Task] = set()
+        self._outlasting: set[Task] = set()
         self.released: set[Gate] | None = None
         """While they unwind, the locks that they have released. See `note_releases`."""
 
@@ -124,7 +124,7 @@ class Branches:
     def cancel(self) -> None:
         """A group cancels its tasks only once, so those that have outlasted that need a cancel of their own."""
         self._cancelled.clear()
-        for each in (self.root, *self._spared):
+        for each in (self.root, *self._outlasting):
             if each is not None:
                 each.cancel()
 
@@ -139,8 +139,8 @@ class Branches:
             return await work
         own: Any = asyncio.current_task()
         task, is_aborted = asyncio.create_task(work), False
-        self._spared.add(task)
-        task.add_done_callback(self._spared.discard)
+        self._outlasting.add(task)
+        task.add_done_callback(self._outlasting.discard)
         while not task.done():
             try:
                 await asyncio.wait([task])

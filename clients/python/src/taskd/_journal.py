@@ -6,14 +6,13 @@ step again. It is stored as soon as the processor goes on to anything new, so ea
 
 import asyncio
 import contextlib
-import itertools
 import threading
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
+from typing import Any, cast
 
 from ._acceptance import Acceptance
 from ._branches import Branches, branches_here
@@ -48,6 +47,7 @@ from ._payloads import Payload
 from ._payments import Payment, Payments
 from ._restart import RETURN_RESTART
 from ._retry import Retry, next_delay_ms
+from ._run_cancel import RunCancel
 from ._signal_waits import SignalWaits
 from ._step_values import StepValues
 from ._stopping import on_cancel
@@ -55,6 +55,7 @@ from ._suspension import Suspension, calling_thread, is_unwinding
 from ._throttle import Throttle
 from ._time_limits import Part, end_of
 from ._tracing import spans_of
+from ._trail import Trail
 from ._turns import NAME_LENGTH_MAX, Ask, Turns, can_go_on, entry_name, is_run_cancel, list_entry
 from ._undo import LoopVariables, Undo
 from ._undoing import Undoing
@@ -97,6 +98,7 @@ class Try:
     payment: Payment | None = None
     enclosing: tuple[Payment, ...] = ()
     """Those of the steps in whose functions this one was called, innermost first."""
+    catches_up: bool = False
     has_timed_out: bool = False
     late_parts: Sequence[Part] = ()
     """What still executed at the timeout."""
@@ -124,10 +126,6 @@ class Journal:
     has_found_stop = False
     """The code has looked for a stop, and has found one."""
     _late: LateTries | None = None
-    _refused: str | None = None
-    """The first step or call without an undo that has not begun because of the cancel."""
-    _latest: float = -1
-    """The highest place among the outcomes that the code has got, except those that are aside."""
     _has_branched = False
     _mismatch: Json | None = None
     """The run has taken a signal for which the code no longer waits."""
@@ -148,12 +146,8 @@ class Journal:
         self._step_threads: set[int] = set()
         """The threads without the processor's variables that have executed a step."""
         self._lease = lease
-        steps = lease.run.get("steps", ())
         self._used: set[str] = set()
-        self._trail: dict[tuple[str, bool], None] = {}
-        """The entries that the code has asked for (False), and whose outcomes it has got (True), in that order."""
-        self._aside: set[str] = set()
-        """The entries of the asks that are aside."""
+        self._trail = Trail()
         self._patches: dict[str, bool] = {}
         self._numbers: dict[tuple[str, str], int] = {}
         """The entry is `charge #2` if the processor has caught the error of `charge`, and begins that step again."""
@@ -163,22 +157,23 @@ class Journal:
         self._failures: dict[int, tuple[BaseException, str]] = {}
         """The errors of steps and calls that the code has got, and their entries, by the errors' identity."""
         self._committing = asyncio.Lock()
-        self._owes_cancel: bool = lease.run.get("isCancelled", False)
-        earlier = itertools.takewhile(lambda each: not is_run_cancel(each), steps)
-        self._before_cancel = {each["name"] for each in earlier}
         self._has_ended = self._is_finishing = False
         self._threads: set[threading.Thread | None] = set()
         """Those that have asked for an entry."""
-        self._spared_count = 0
+        self._uncancellable_count = 0
         """The number of asks that were not cancellable."""
         self._watching: asyncio.Task[None] | None = None
-        self._is_replaying = bool(steps)
+        self._is_replaying = bool(lease.run.get("steps"))
         self._replay: asyncio.Task[None] | None = None
 
     @cached_property
     def turns(self) -> Turns:
         """Made at its first use, so that a run without steps doesn't pay for it."""
         return Turns(self._lease, self.branches, self.suspension, self.undoing, self._commit)
+
+    @cached_property
+    def _cancel(self) -> RunCancel:
+        return RunCancel(self._lease, self.branches, self._trail)
 
     @cached_property
     def _key_base(self) -> uuid.UUID:
@@ -239,7 +234,9 @@ class Journal:
             # What has an undo never begins after a cancel. A call that has begun may go on.
             if self._lease.run.get("isCancelled") and (kind == "step" or name not in self.turns.stored):
                 cancellable = True
-        return Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo, is_catch_up=catch_up or is_nested)
+        ask = Ask(kind, name, cancellable and not is_nested, is_nested, uses, undo, catches_up=catch_up or is_nested)
+        ask.follows = self._trail.reacts_to
+        return ask
 
     def _check_undo(self, name: str, undo: Undo) -> None:
         if self._is_in_step():
@@ -261,7 +258,7 @@ class Journal:
         while True:
             stored = await self._claim(ask)
             key = stored.get("idempotencyKey", key) if ask.entry == name else key
-            # The server ends all waits at a cancel, but a step that undoes work must get its next try.
+            # In a journal of 0.6.0, the cancel has also ended the tries of steps that are not cancellable.
             if ask.is_cancellable or not is_run_cancel(stored):
                 break
             self._free(ask)
@@ -301,8 +298,9 @@ class Journal:
     async def now(self, *, catch_up: bool) -> str:
         """Returns the time that the server has stored."""
         self.check_outside_steps("now")
-        number = self._stored_times.find(-1 if self._may_be_overtaken else self._latest)
+        number = self._stored_times.find(-1 if self._may_be_overtaken else self._trail.latest)
         ask = self.ask("step", time_entry(number), False, {}, catch_up=catch_up)
+        ask.is_note = True
         try:
             if not await self._claim(ask):
                 await self._announce(ask, needs_permit=False)
@@ -314,8 +312,10 @@ class Journal:
     def failed(self, ask: Ask, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
         """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
         cause = cause_of(error)
-        if isinstance(cause, NonRetryable):
-            return {**_failure(cause), "error": str(cause)}
+        # Such a step has the cancel from a branch that it awaits. Its work is not done, which the run must say.
+        is_cut_off = isinstance(cause, Cancelled) and not (ask.is_cancellable or ask.is_nested or ask.is_undo)
+        if isinstance(cause, NonRetryable) or is_cut_off:
+            return {**_failure(cast(Exception, cause)), "error": str(cause)}
         if throttled := throttled_in(cause):
             throttle = Throttle(throttled)
             self.throttle = max(self.throttle or throttle, throttle, key=lambda each: each.end)
@@ -326,6 +326,8 @@ class Journal:
         logger.warning(text, self._lease.run["id"], tried.number, tried.name, exc_info=error)
         delay_ms = next_delay_ms(retry, tried.number, error)
         fields = _failure(error) | ({} if delay_ms is None else {"retryAfterMs": delay_ms})
+        if not (delay_ms is None or ask.is_cancellable or ask.is_nested):
+            fields["cancellable"] = False
         return fields | {"isUnknown": True} if ask.undo and tried.is_unknown else fields
 
     async def caught(self, ask: Ask, tried: Try, error: Exception) -> None:
@@ -342,7 +344,8 @@ class Journal:
             self._lease.check()
         entries = await self.turns.unstored_outcome(ask)
         self._free(ask)
-        self._trail[ask.entry, True] = None
+        self._trail.got(ask.entry, {})
+        self._trail.work_ended(has_failed=True)
         if not isinstance(cause_of(error), Cancelled):
             self._caught.append((ask.entry, error, entries))
             self._failures[id(error)] = error, ask.entry
@@ -393,7 +396,7 @@ class Journal:
             self._forget_nested(last.name)
         self._nested.pop(last.name, None)
         key = (ask.entry == ask.name and ask.marked_key) or last.key or str(uuid.uuid5(self._key_base, ask.name))
-        return Try(last.name, key, stored.get("tries", 0) + 1, payment, enclosing)
+        return Try(last.name, key, stored.get("tries", 0) + 1, payment, enclosing, ask.catches_up)
 
     async def wait(
         self,
@@ -418,7 +421,7 @@ class Journal:
             self.turns.leave(ask)
         return Payload.of(self._handed(ask, stored), "value")
 
-    async def receive(self, signals: str | Sequence[str], fields: Json, *, catch_up: bool) -> Json:
+    async def receive(self, signals: str | Sequence[str], fields: Json, *, cancellable: bool, catch_up: bool) -> Json:
         """Waits for a signal with this name, or for the oldest with one of these. Returns the stored wait."""
         if not isinstance(signals, str):
             self.check_outside_steps("wait_for with a list")
@@ -426,7 +429,9 @@ class Journal:
         if isinstance(signals, str) and self._is_in_step():  # Each try of that step must come to the same entries.
             wait.found = signals, self._numbers.get(("waitFor", signals), 1)
         signal, number = wait.found = wait.found or self._stored_waits.find(signals, about)
-        ask = self.ask("waitFor", list_entry(number) if signal is None else signal, True, {}, catch_up=catch_up)
+        ask = self.ask("waitFor", list_entry(number) if signal is None else signal, cancellable, {}, catch_up=catch_up)
+        if not cancellable:
+            fields = fields | {"cancellable": False}
         if signal is not None:
             self._numbers[ask.kind, signal] = number
         try:
@@ -457,7 +462,7 @@ class Journal:
                 }
                 await self.turns.leave_run(ask)
             if self._lease.run.get("isCancelled"):
-                raise self._cancel()
+                raise self._cancel.give()
             cause = f"this run has taken the signal {taken!r} where the code now waits for {', '.join(awaited)}"
             raise InvalidRequest(f"{cause}: keep the name in the list")
         return stored
@@ -475,7 +480,7 @@ class Journal:
         """Begins to store the status at once, so the result need not be awaited."""
         self.check_outside_steps("set_status")
         self._check("set_status")
-        return self._noted(self._notes.status(value, self._latest, may_be_overtaken=self._may_be_overtaken))
+        return self._noted(self._notes.status(value, self._trail.latest, may_be_overtaken=self._may_be_overtaken))
 
     @property
     def _may_be_overtaken(self) -> bool:
@@ -489,8 +494,7 @@ class Journal:
     def check_restart(self) -> None:
         self.check_outside_steps("restart")
         if self._lease.run.get("isCancelled") and not self._lease.run.get("beginsStepsAfterCancel"):
-            self._owes_cancel = False
-            raise Cancelled("the run was cancelled")
+            raise self._cancel.give()
 
     def check_outside_steps(self, what: str) -> None:
         """For what is known by its position in the run. A finished step is not executed again."""
@@ -512,7 +516,7 @@ class Journal:
             with self.turns.paused():
                 await self._commit()
                 self._patches[name] = (await self._post("patches", body))["patched"]
-        self._asked(entry, is_catch_up=True)
+        self._asked(entry, catches_up=True)
         return self._patches[name]
 
     @property
@@ -522,13 +526,13 @@ class Journal:
         if run.get("isCancelled"):
             return False
         checked = (each["name"] for each in run.get("steps", ()) if each.get("isChecked"))
-        return any(each.startswith(PATCH_PREFIX) and (each, False) not in self._trail for each in checked)
+        return any(each.startswith(PATCH_PREFIX) and not self._trail.has_asked(each) for each in checked)
 
     async def fitted(self) -> None:
         """The processor has returned, but `may_lack_patch`. Returns if the server finds that it fits the run."""
         assert self._past
         ask = Ask("end", RETURN, True, False, {})
-        self._asked(RETURN, is_catch_up=False)
+        self._asked(RETURN, catches_up=False)
         self.turns.enter(ask, RETURN)
         try:
             await self._past.passed(ask)
@@ -542,15 +546,15 @@ class Journal:
             seen.add(id(error))
             error = error.__cause__ or error.__context__
         thrown = {"failedStep": self._failures[id(error)][1]} if id(error) in self._failures else {}
-        if not self._trail or all(each["state"] != "failed" for each in list(self.turns.stored.values())):
+        if not self._trail.events or all(each["state"] != "failed" for each in list(self.turns.stored.values())):
             return thrown
         return {"trail": self._told_trail(), **thrown}
 
     def success_fields(self) -> Json:
         """Returns the facts from which the server decides which signals are unread, and whether work is left."""
-        if self._refused:
-            return {"refusedStep": self._refused}
-        has_steps = self._trail or self._lease.run.get("steps")
+        if self._lease.run.get("isCancelled") and self._cancel.dropped:
+            return {"refusedStep": self._cancel.dropped}
+        has_steps = self._trail.events or self._lease.run.get("steps")
         unread = self._signal_waits.unread(dict(self.turns.stored)) if has_steps else []
         return {"unreadWaits": list(map(self._name_of, unread))} if unread else {}
 
@@ -639,7 +643,7 @@ class Journal:
             self._step_threads.add(threading.get_ident())
         token, try_token, branches_token = _in_step_of.set(self), _current_try.set(tried), branches_here.set(None)
         self._latest_tries[tried.name] = tried
-        self.output.is_new = True
+        self.output.is_new |= not tried.catches_up
         self._tries.append(tried)
         self._lease.count_steps(1)
         try:
@@ -700,8 +704,8 @@ class Journal:
     async def _finish(self) -> None:
         await self.turns.finish()
         seen = -1
-        while self._threads - {None, calling_thread.get()} and seen < self._spared_count:
-            seen = self._spared_count
+        while self._threads - {None, calling_thread.get()} and seen < self._uncancellable_count:
+            seen = self._uncancellable_count
             await asyncio.sleep(_THREAD_GAP_SECONDS)
             await self.turns.finish()
 
@@ -710,7 +714,7 @@ class Journal:
         self._has_ended = True
         if self._watching:
             self._watching.cancel()
-        if self._trail or self._owes_cancel:
+        if self._trail.events or self._lease.run.get("isCancelled"):
             await self.turns.close()
             if self._late:
                 await self._late.close(has_failed_for_good=self.has_failed_for_good)
@@ -747,32 +751,27 @@ class Journal:
         self._check(name)
         entry = entry_name(name, number := self._numbers.get((kind, name), 1))
         stored = self.turns.stored.get(entry, {})
-        self._asked(entry, is_catch_up=ask.is_catch_up)
+        self._asked(entry, catches_up=ask.catches_up)
         self._has_branched |= len(self.branches.tasks) > 1
         self._threads.add(calling_thread.get())
-        self._spared_count += not ask.is_cancellable
+        self._uncancellable_count += not ask.is_cancellable
         if self.undoing and not (ask.is_undo or ask.is_nested):
             await self._note_for_undoing(self.undoing, ask, entry, stored)
-        # Each execution gets the cancel at the same place: the operations that had not ended before it.
-        if self._owes_cancel and ask.is_cancellable and stored.get("name") not in self._before_cancel:
+        is_cancelled = self._lease.run.get("isCancelled")
+        if is_cancelled and self._cancel.comes_at(ask, stored):
             await self.turns.cancel(ask)
             # Release 0.3.0 gave the cancel to one branch only, so another may have gone on.
-            if self._owes_cancel or not stored or is_run_cancel(stored):
+            if self._cancel.is_owed or not stored or is_run_cancel(stored):
                 cancel = next(filter(is_run_cancel, self.turns.stored.values()), {})
                 self._got(cancel.get("name", entry), cancel)
-                raise self._cancel()
+                raise self._cancel.give(ask)
         if entry in self._used:
             remedy = "steps and signals share their names, so choose another, or in a loop, put the item's id into it"
             raise InvalidRequest(f"the name {name!r} is used twice in this run: {remedy}")
         if stored and stored["kind"] != kind:
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
-        if not stored and self._is_refused(ask):
-            if not (self._refused or ask.undo) and kind in ("step", "call"):
-                cause = "the run is undoing its steps" if self.undoing else "the run is cancelled"
-                remedy = "if it undoes work, give it cancellable=False"
-                self._lease.warn(f'{kind} "{name}" has not begun, because {cause}: {remedy}')
-                self._refused = name
-            raise Cancelled("the run was cancelled")
+        if is_cancelled and not stored and self._cancel.refuses(ask):
+            raise self._cancel.give(ask)
         self._used.add(entry)
         if ask.is_nested:
             self._nested.setdefault(_current_try.get().name, []).append((kind, name, number))
@@ -780,28 +779,20 @@ class Journal:
         await self._let_threads_repeat(stored)
         return stored
 
-    def _asked(self, entry: str, *, is_catch_up: bool) -> None:
-        self._trail[entry, False] = None
-        if is_catch_up:
-            self._aside.add(entry)
+    def _asked(self, entry: str, *, catches_up: bool) -> None:
+        self._trail.asked(entry, catches_up=catches_up)
         if self._past:
             self._past.asked(entry)
 
     async def _check_past(self) -> tuple[set[str], Json]:
-        asked = {entry for entry, _ in self._trail}
+        asked = {entry for entry, _ in self._trail.events}
         body = {
             "trail": self._told_trail(),
-            "catchUp": list(map(self._name_of, self._aside - self.turns.stored.keys())),
+            "catchUp": list(map(self._name_of, self._trail.catching_up - self.turns.stored.keys())),
         }
         verdict: Json = await self._post("checks", body)
         held = set(verdict["held"])
         return asked, verdict | {"held": [each for each in asked if self._name_of(each) in held]}
-
-    def _is_refused(self, ask: Ask) -> bool:
-        if not (ask.is_cancellable and self._lease.run.get("isCancelled")):
-            return False
-        is_work = ask.kind in ("step", "call") and not self._lease.run.get("beginsStepsAfterCancel")
-        return bool(self.undoing or ask.undo or is_work)
 
     async def _note_for_undoing(self, undoing: Undoing, ask: Ask, entry: str, stored: Json) -> None:
         if not stored:
@@ -836,21 +827,22 @@ class Journal:
             with self.spans.call(ask.name, fields["run"]):
                 return await self._store("calls", ask.entry, {"name": ask.name, **fields})
         operation, body = ("sleeps", {"name": ask.name, **fields}) if ask.kind == "sleep" else ("waits", fields)
-        body = body | self._aside_fields(ask.entry)
+        body = body | self._catch_up_fields(ask.entry)
         if ask.before_entry is not None:
             body["beforeEntry"] = ask.before_entry
         self.turns.learn(ask.entry, await self._wait_groups.open(operation, body))
 
-    def _aside_fields(self, entry: str) -> Json:
-        return {"catchUp": True} if entry in self._aside else {}
+    def _catch_up_fields(self, entry: str) -> Json:
+        return {"catchUp": True} if entry in self._trail.catching_up else {}
 
     def _noted(self, note: Note) -> Coroutine[Any, Any, None]:
-        self._asked(note.entry, is_catch_up=True)
+        self._asked(note.entry, catches_up=True)
         return self._await_note(note)
 
     async def _await_note(self, note: Note) -> None:
         # A cancel goes to the next step or wait instead, so that a sender gets its reply.
         ask = self.ask("step", note.entry, False, {}, catch_up=True)
+        ask.is_note = True
         try:
             await self._claim(ask)
             await note.stored()
@@ -897,14 +889,16 @@ class Journal:
         return steps
 
     def _got(self, entry: str, stored: Json) -> None:
-        self._trail[entry, False] = self._trail[entry, True] = None
-        if not (stored.get("isAside") or entry in self._aside):
-            self._latest = max(self._latest, stored.get("place", -1))
+        is_in_place = self._trail.got(entry, stored)
         if not stored.get("isSeen"):
-            self.output.is_new, self._lease.is_repeating = True, False
+            self._lease.is_repeating = False
+            # What catches up may be new in the middle of code that repeats its output.
+            self.output.is_new |= is_in_place
 
     def _handed(self, ask: Ask, stored: Json) -> Json:
         self._got(ask.entry, stored)
+        if not ask.is_note:
+            self._trail.work_ended(has_failed=stored["state"] == "failed")
         match stored["state"]:
             case "failed":
                 error = cause = error_from(stored["errorFields"])
@@ -927,7 +921,7 @@ class Journal:
                 self._failures[id(error)] = error, ask.entry
                 raise error
             case "cancelled":
-                raise self._cancel()
+                raise self._cancel.give(ask)
         return stored
 
     def _warn_if_ignored(self, ask: Ask, error: Exception) -> None:
@@ -935,11 +929,6 @@ class Journal:
         if (self.undoing or self._is_finishing) and not (ask.is_undo or ask.is_nested):
             cause = f'{ask.kind} "{ask.name}" has failed after the run was stopped ({_failure(error)["error"]})'
             self._lease.warn(f"{cause}: if it undoes work, declare that as the undo of the work's step")
-
-    def _cancel(self) -> Cancelled:
-        self._owes_cancel = False
-        self.branches.got_cancel()
-        return Cancelled("the run was cancelled")
 
     def _free(self, ask: Ask) -> None:
         """Lets the processor use a name again, for a new entry."""
@@ -953,7 +942,7 @@ class Journal:
             self._forget_nested(name)
 
     def _told_trail(self) -> list[str]:
-        return [self._name_of(entry) for entry, _ in list(self._trail)]
+        return [self._name_of(entry) for entry, _ in list(self._trail.events)]
 
     def _name_of(self, entry: str) -> str:
         """Returns the server's name for an entry. The two differ if a name is too long for its number."""
@@ -970,13 +959,13 @@ class Journal:
         if self._has_ended:
             self._check(ask.name)
         if self._is_finishing and ask.is_cancellable:
-            raise self._cancel()
+            raise self._cancel.give(ask)
         self._lease.is_repeating = False
         # A nested step is a part of the outer one, which could not end without it.
         is_part = ask.is_nested and not ask.is_throttled
         with self.turns.working():
             await self._commit()
-            if ask.kind in ("sleep", "waitFor") or not needs_permit or (is_part and not ask.uses):
+            if ask.is_wait or not needs_permit or (is_part and not ask.uses):
                 return None
             # A call announces itself. If it may not begin, it stays waiting, and the run leaves.
             if not (ask.uses or self.throttle) and (ask.kind == "call" or await self._may_begin(ask)):
@@ -1019,7 +1008,7 @@ class Journal:
         return True
 
     async def _store(self, operation: str, entry: str, body: Json) -> None:
-        self.turns.learn(entry, await self._post_in_order(operation, body | self._aside_fields(entry)))
+        self.turns.learn(entry, await self._post_in_order(operation, body | self._catch_up_fields(entry)))
 
     async def _post_in_order(self, operation: str, body: Json) -> Json:
         return await self._post(operation, body | {"inOrder": True})

@@ -35,7 +35,7 @@ class Past:
             self._release()
 
     def may_hold(self, ask: Ask) -> bool:
-        return bool(self._unasked) and not ask.is_catch_up and ask.entry not in self._turns.stored
+        return bool(self._unasked) and not ask.catches_up and ask.entry not in self._turns.stored
 
     async def passed(self, ask: Ask) -> None:
         """Returns when the ask may begin. The run may leave its worker meanwhile."""
@@ -47,7 +47,7 @@ class Past:
             return
         self._waiting[ask] = released = asyncio.get_running_loop().create_future()
         try:
-            await self._turns.park_until(ask, released)
+            await self._turns.park_until(ask, released, is_misfit=True)
         except asyncio.CancelledError:
             if not self._turns.is_suspended:  # Otherwise the processor unwinds, and the report names this ask.
                 self._waiting.pop(ask, None)

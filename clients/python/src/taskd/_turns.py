@@ -4,13 +4,16 @@ Each *turn* waits until the branches have reacted to the one before, and then do
 
 1. Hand out the outcome with the lowest `place`. If the journal has an unknown entry before it, fetch that first. If it
    is a timer, first open the new waits, because their signals may overtake it.
-2. Hand out the cancel, unless something that is not cancellable has yet to end.
+2. Hand out the cancel, unless a step or call that is not cancellable has yet to end.
 3. Let the new steps, waits and calls begin.
 4. If the function of a cancelled run has ended, and nothing that is not cancellable is left, let the execution end.
 5. If no step executes, store the caught errors, and linger until the server says that the run must leave.
 
 So a race has the same winner in each execution, and its cancelled loser doesn't begin again. In an execution that
 undoes its run, 1, 2 and 4 may first wait for branches that are on their way to a step to undo.
+
+A step's function may await another branch, which can't go on before that step has ended. Such an execution *stalls*.
+The branch then gets its cancel at once, or else the run leaves without the step.
 """
 
 import asyncio
@@ -30,6 +33,7 @@ from ._errors import Interrupted, NotFound, OutcomeUnknown, Unavailable
 from ._lease import Lease
 from ._model import Json
 from ._suspension import Suspension, calling_thread
+from ._trail import Follows
 from ._undo import Undo
 from ._undoing import Undoing
 
@@ -38,6 +42,8 @@ VALUE_FIELDS = frozenset(("value", "valueTypes", "valueBase64", "form"))
 """The fields that a stored step lacks if it "isLeftOut"."""
 _WATCH_DELAY_SECONDS = 0.05
 """Saves a request beside short steps. The order of outcomes doesn't depend on it."""
+_STALL_CHECK_SECONDS = 0.5
+"""Nothing tells when a step's function begins to await a branch, so a possible stall is checked this often."""
 
 
 @dataclass(eq=False)
@@ -54,8 +60,12 @@ class Ask:
     """It is the undo of another step."""
     marked_key: str | None = None
     """The idempotency key of the try that the server has marked."""
-    is_catch_up: bool = False
+    catches_up: bool = False
     """It may begin in the run's past: it has `catch_up`, or is nested, a status or a reply."""
+    follows: Follows = None
+    """What the code was reacting to when it asked."""
+    is_note: bool = False
+    """It is a status, a reply or a time."""
     is_throttled: bool = False
     entry: str = ""
     """Its name in the journal, once it has claimed one."""
@@ -65,6 +75,10 @@ class Ask:
     """The number of outcomes that the code had got when it asked."""
     before_entry: int | None = None
     """For a wait that begins: the field "beforeEntry" of its request."""
+
+    @property
+    def is_wait(self) -> bool:
+        return self.kind in ("sleep", "waitFor")
 
 
 class Turns:
@@ -96,6 +110,9 @@ class Turns:
         self._last: list[Ask] = []
         self._finishers: list[Ask] = []
         self._parked: set[Ask] = set()
+        self._misfits: set[Ask] = set()
+        """Those of `_parked` that wait for the code to fit its run."""
+        self._stall_check: asyncio.TimerHandle | None = None
         self._is_held = self._has_ended = self._has_returned = False
         self.busy = self._pauses = 0
         self._idle: asyncio.Event | None = None
@@ -236,7 +253,7 @@ class Turns:
         self._is_leaving, self._asks[ask.entry] = True, ask
         await self.park(ask, is_held=True)
 
-    async def park_until(self, ask: Ask, request: asyncio.Future[Any]) -> None:
+    async def park_until(self, ask: Ask, request: asyncio.Future[Any], *, is_misfit: bool = False) -> None:
         """Like `park`, for an ask that waits for budgets or for other asks. Returns when the request is done."""
 
         def release(_: object) -> None:
@@ -245,6 +262,8 @@ class Turns:
                 _release([ask])
 
         request.add_done_callback(release)
+        if is_misfit:
+            self._misfits.add(ask)
         await self.park(ask)
 
     def request[T](self, send: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -327,6 +346,7 @@ class Turns:
         finally:
             ask.turn = None
             self._parked.discard(ask)
+            self._misfits.discard(ask)
 
     def _progressed(self) -> None:
         self._lingering, self._must_leave = None, False
@@ -356,6 +376,11 @@ class Turns:
         if (self._has_ended or self._branches.has_ended) and not self.busy:
             self._end_asks(None)
             return False
+        is_stalled = self._lease.steps_executing > 0 and self._is_stalled()
+        if is_stalled and not self._cancels:
+            self._suspension.begin()
+            self._end_asks(None)
+            return False
         if self._is_leaving:
             if not (self.busy or self._lease.steps_executing):
                 self._suspension.begin()
@@ -367,7 +392,7 @@ class Turns:
         self._overtaken = len(self._beginners)
         if self._outcomes:
             return self._hand_out()
-        if self._cancels and self._are_all_cancellable() and not self._awaits_code():
+        if self._cancels and (is_stalled or not (self._delays_cancel() or self._awaits_code())):
             return _release(self._cancels)
         self._overtaken = 0
         if self._beginners and not self._branches.has_ended:
@@ -395,11 +420,11 @@ class Turns:
         place, _, _, index, timer = self._outcomes[0]
         stored = self.stored.get(timer.entry, {})
         is_due = stored.get("state") == ("succeeded" if timer.kind == "sleep" else "timed-out")
-        if not (is_due and _waits(timer)) or self._lease.run.get("isCancelled") or self._branches.has_ended:
+        if not (is_due and timer.is_wait) or self._lease.run.get("isCancelled") or self._branches.has_ended:
             return False
         # A later execution would hand out the wait's signal before the outcomes that have come since its request.
         asked_after = 0 if self._highest_place < place else self._hands
-        asks = [each for each in self._beginners if _waits(each) and each.hands_before >= asked_after]
+        asks = [each for each in self._beginners if each.is_wait and each.hands_before >= asked_after]
         if not any(each.kind == "waitFor" and each.turn for each in asks):
             return False
         self._overtaken = sum(each not in asks for each in self._beginners[: self._overtaken])
@@ -415,6 +440,25 @@ class Turns:
 
     def _are_all_cancellable(self) -> bool:
         return all(each.is_cancellable for each in self._asks.values())
+
+    def _delays_cancel(self) -> bool:
+        """A sleep or a wait doesn't, because it may have lost a race, and never end."""
+        return not all(each.is_cancellable or each.is_wait for each in self._asks.values())
+
+    def _is_stalled(self) -> bool:
+        """True if a branch can't go on while steps execute, and all other branches, also those in steps, await one."""
+        is_blocked = self._cancels or self._misfits or (self._parked and (self._is_held or self.is_stopping))
+        if not is_blocked or self._branches.root is None:
+            return False
+        if not self._is_leaving and (self._outcomes or self._beginners):
+            return False
+        waiting = {each.task for each in (*self._asks.values(), *self._cancels, *self._finishers) if each.turn}
+        if "at work" not in self._branches.states(waiting).values():
+            return True
+        if self._stall_check:
+            self._stall_check.cancel()
+        self._stall_check = self._lease.loop.call_later(_STALL_CHECK_SECONDS, self._plan)
+        return False
 
     def _has_code_ended(self) -> bool:
         return self._undoing is None or (self._undoing.has_code_ended and not self._awaits_code())
@@ -495,10 +539,6 @@ def _release(asks: list[Ask]) -> bool:
             each.turn.set_result(None)
     asks.clear()
     return True
-
-
-def _waits(ask: Ask) -> bool:
-    return ask.kind in ("sleep", "waitFor")
 
 
 def is_run_cancel(stored: Json) -> bool:

@@ -112,11 +112,20 @@ class AsyncContext(AsyncDriver):
         """Returns False if the run has passed this place under older code. The answer is stored."""
         return await self._on_loop(self._journal.patched(name))
 
-    async def sleep(self, name: str, duration: Duration | datetime, *, catch_up: bool | None = None) -> None:
-        """Sleeps for a duration or until a time, without a slot."""
-        await self._on_loop(
-            self._journal.wait("sleep", name, sleep_fields(duration), catch_up=self._catches_up(catch_up))
+    async def sleep(
+        self, name: str, duration: Duration | datetime, *, cancellable: bool = True, catch_up: bool | None = None
+    ) -> None:
+        """Sleeps for a duration or until a time, without a slot.
+
+        With `cancellable=False`, it also begins and goes on after a cancel, and the run's end waits for it. Use that
+        where you undo work in an `except`, as for the pause before a refund.
+        """
+        sleeping = self._journal.wait(
+            "sleep", name, sleep_fields(duration), catch_up=self._catches_up(catch_up), cancellable=cancellable
         )
+        if not cancellable:  # async only
+            sleeping = self._journal.branches.despite_groups(sleeping)
+        await self._on_loop(sleeping)
 
     @overload
     async def wait_for(
@@ -126,6 +135,7 @@ class AsyncContext(AsyncDriver):
         about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        cancellable: bool = True,
         catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any: ...
@@ -137,6 +147,7 @@ class AsyncContext(AsyncDriver):
         about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        cancellable: bool = True,
         catch_up: bool | None = None,
         returns: Any = None,
     ) -> AsyncMessage: ...
@@ -148,6 +159,7 @@ class AsyncContext(AsyncDriver):
         about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        cancellable: bool = True,
         catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any:
@@ -158,6 +170,7 @@ class AsyncContext(AsyncDriver):
         that time, even if the time has passed.
 
         It takes only signals that were sent with the same `about`, or with none if `about` is left out.
+        `cancellable` is as for `sleep`.
 
         To reply to a single name, wait for a list with that name. Don't wait for a list inside a step.
 
@@ -165,9 +178,11 @@ class AsyncContext(AsyncDriver):
         set aside, and the wait goes on.
         """
         signals = self._signals_of(name)
-        stored = await self._on_loop(
-            self._journal.receive(signals, wait_fields(about, timeout, until), catch_up=self._catches_up(catch_up))
-        )
+        fields = wait_fields(about, timeout, until)
+        receiving = self._journal.receive(signals, fields, cancellable=cancellable, catch_up=self._catches_up(catch_up))
+        if not cancellable:  # async only
+            receiving = self._journal.branches.despite_groups(receiving)
+        stored = await self._on_loop(receiving)
         try:
             value = self._received(signals, stored, returns)
         except InvalidRequest as refusal:

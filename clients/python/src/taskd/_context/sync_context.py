@@ -107,9 +107,18 @@ class Context(Driver):
         """Returns False if the run has passed this place under older code. The answer is stored."""
         return self._on_loop(self._journal.patched(name))
 
-    def sleep(self, name: str, duration: Duration | datetime, *, catch_up: bool | None = None) -> None:
-        """Sleeps for a duration or until a time, without a slot."""
-        self._on_loop(self._journal.wait("sleep", name, sleep_fields(duration), catch_up=self._catches_up(catch_up)))
+    def sleep(
+        self, name: str, duration: Duration | datetime, *, cancellable: bool = True, catch_up: bool | None = None
+    ) -> None:
+        """Sleeps for a duration or until a time, without a slot.
+
+        With `cancellable=False`, it also begins and goes on after a cancel, and the run's end waits for it. Use that
+        where you undo work in an `except`, as for the pause before a refund.
+        """
+        sleeping = self._journal.wait(
+            "sleep", name, sleep_fields(duration), catch_up=self._catches_up(catch_up), cancellable=cancellable
+        )
+        self._on_loop(sleeping)
 
     @overload
     def wait_for(
@@ -119,6 +128,7 @@ class Context(Driver):
         about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        cancellable: bool = True,
         catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any: ...
@@ -130,6 +140,7 @@ class Context(Driver):
         about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        cancellable: bool = True,
         catch_up: bool | None = None,
         returns: Any = None,
     ) -> Message: ...
@@ -140,6 +151,7 @@ class Context(Driver):
         about: str | None = None,
         timeout: Duration | None = None,
         until: datetime | None = None,
+        cancellable: bool = True,
         catch_up: bool | None = None,
         returns: Any = None,
     ) -> Any:
@@ -150,6 +162,7 @@ class Context(Driver):
         that time, even if the time has passed.
 
         It takes only signals that were sent with the same `about`, or with none if `about` is left out.
+        `cancellable` is as for `sleep`.
 
         To reply to a single name, wait for a list with that name. Don't wait for a list inside a step.
 
@@ -157,9 +170,9 @@ class Context(Driver):
         set aside, and the wait goes on.
         """
         signals = self._signals_of(name)
-        stored = self._on_loop(
-            self._journal.receive(signals, wait_fields(about, timeout, until), catch_up=self._catches_up(catch_up))
-        )
+        fields = wait_fields(about, timeout, until)
+        receiving = self._journal.receive(signals, fields, cancellable=cancellable, catch_up=self._catches_up(catch_up))
+        stored = self._on_loop(receiving)
         try:
             value = self._received(signals, stored, returns)
         except InvalidRequest as refusal:

@@ -1,0 +1,51 @@
+"""Decides which requests get the cancel of their run, and which of these the run must name."""
+
+import itertools
+
+from ._branches import Branches
+from ._errors import Cancelled
+from ._lease import Lease
+from ._model import Json
+from ._trail import Trail
+from ._turns import Ask, is_run_cancel
+
+
+class RunCancel:
+    dropped: str | None = None
+    """The first request that has got the cancel although it may have undone work, such as a refund in an `except`."""
+
+    def __init__(self, lease: Lease, branches: Branches, trail: Trail) -> None:
+        self._lease, self._branches, self._trail = lease, branches, trail
+        earlier = itertools.takewhile(lambda each: not is_run_cancel(each), lease.run.get("steps", ()))
+        self._before = {each["name"] for each in earlier} if self.is_owed else set()
+
+    @property
+    def is_owed(self) -> bool:
+        """True if the run is cancelled, and the code has not got the cancel yet."""
+        return bool(self._lease.run.get("isCancelled")) and self._trail.reacts_to != "the cancel"
+
+    def comes_at(self, ask: Ask, stored: Json) -> bool:
+        """Each execution first gets the cancel at the same place: the requests that had not ended before it."""
+        return self.is_owed and ask.is_cancellable and stored.get("name") not in self._before
+
+    def refuses(self, ask: Ask) -> bool:
+        """For a request that is not stored."""
+        run = self._lease.run
+        if not (ask.is_cancellable and run.get("isCancelled")):
+            return False
+        return bool(ask.is_wait or ask.undo or self._lease.is_undoing or not run.get("beginsStepsAfterCancel"))
+
+    def give(self, ask: Ask | None = None) -> Cancelled:
+        """Returns the error for the current branch."""
+        if ask and not (self.dropped or ask.undo) and _may_undo_work(ask):
+            cause = "the run is undoing its steps" if self._lease.is_undoing else "the run is cancelled"
+            remedy = "if it helps to undo work, give it cancellable=False"
+            self._lease.warn(f'{ask.kind} "{ask.name}" was refused, because {cause}: {remedy}')
+            self.dropped = ask.name
+        self._trail.reacts_to = "the cancel"
+        self._branches.got_cancel()
+        return Cancelled("the run was cancelled")
+
+
+def _may_undo_work(ask: Ask) -> bool:
+    return ask.follows == "the cancel" or (ask.follows == "a failure" and not ask.is_wait)
