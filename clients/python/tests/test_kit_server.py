@@ -120,6 +120,11 @@ def test_a_server_that_cannot_start_says_why() -> None:
     assert "--no-such-option" in python("server()", NODE_OPTIONS="--no-such-option").stderr
 
 
+def test_a_server_that_prints_other_text_fails_the_test_instead_of_hanging(tmp_path: Path) -> None:
+    (tmp_path / "agent.cjs").write_text("console.log('agent loaded')")
+    assert "Its output can't be read" in python("server()", NODE_OPTIONS=f"--require {tmp_path}/agent.cjs").stderr
+
+
 def test_without_a_server_the_error_has_the_remedy(tmp_path: Path) -> None:
     ran = python(
         f"os.chdir({str(tmp_path)!r}); sys.modules['taskd_server'] = None; server()", TASKD_PACKAGE="", PATH=""

@@ -110,25 +110,30 @@ class _Server:
         self._fail_tests()
 
     def _read(self) -> None:
-        pieces: list[bytes] = []
-        while chunk := self._output.read(_CHUNK_BYTES):
-            *lines, rest = chunk.split(b"\n")
-            for line in lines:
-                self._pass_on(b"".join([*pieces, line]))
-                pieces.clear()
-            pieces.append(rest)
+        cause = ""
+        try:
+            self._pass_on_messages()
+        except Exception as error:  # Without a reader, each test would hang.
+            cause = f"Its output can't be read: {error!r}. "
+            self._process.kill()
         code = self._process.wait()
         self._errors.seek(0)
-        text = self._errors.read().decode(errors="replace")
-        self._failure = TaskdError(f"the server of the tests has ended with the code {code}. {text}".strip())
+        cause += self._errors.read().decode(errors="replace")
+        self._failure = TaskdError(f"the server of the tests has ended with the code {code}. {cause}".strip())
         with self._writing:
             self._close_files()
         self._fail_tests()
 
-    def _pass_on(self, line: bytes) -> None:
-        message = json.loads(line)
-        if channel := self.channels.get(message["test"]):
-            channel.received(message)
+    def _pass_on_messages(self) -> None:
+        pieces: list[bytes] = []
+        while chunk := self._output.read(_CHUNK_BYTES):
+            *lines, rest = chunk.split(b"\n")
+            for line in lines:
+                message = json.loads(b"".join([*pieces, line]))
+                pieces.clear()
+                if channel := self.channels.get(message["test"]):
+                    channel.received(message)
+            pieces.append(rest)
 
     def _fail_tests(self) -> None:
         if self._failure:
