@@ -197,15 +197,16 @@ def test_two_tests_share_no_keys_and_no_budgets() -> None:
     assert set(first) & set(second) == {0}
 
 
-def test_the_clock_begins_at_the_time_that_the_test_has_frozen(monkeypatch: pytest.MonkeyPatch) -> None:
-    frozen = datetime(2020, 2, 28, tzinfo=UTC)
+@pytest.mark.parametrize("year", [2020, 2096])
+def test_the_clock_begins_at_the_time_that_the_test_has_frozen(monkeypatch: pytest.MonkeyPatch, year: int) -> None:
+    frozen = datetime(year, 2, 28, tzinfo=UTC)
     monkeypatch.setattr(time, "time_ns", lambda: int(frozen.timestamp()) * 10**9)
 
     def flow(ctx: taskd.Context) -> datetime:
         ctx.sleep("leap day", frozen + timedelta(days=1))
         return ctx.now()
 
-    assert run_processor(flow) == datetime(2020, 2, 29, tzinfo=UTC)
+    assert run_processor(flow) == datetime(year, 2, 29, tzinfo=UTC)
 
 
 def test_a_test_inside_a_step_or_a_mock() -> None:

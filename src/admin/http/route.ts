@@ -24,6 +24,8 @@ export interface ApiCall<Q = unknown, B = unknown> {
   readonly traceparent: string | undefined;
   /** Set for a request with an `Idempotency-Key`, and the same for its repetitions: see repeated-requests.ts. */
   readonly requestId: string | undefined;
+  /** Only in a test kit: the time on the test's clock. */
+  readonly virtualMs?: number;
   readonly userAgent: string | undefined;
   /** Aborted when the caller no longer waits for the answer. */
   readonly gone: AbortSignal;

@@ -162,7 +162,7 @@ export class RemoteTest {
     if (route === undefined) return this.#act(operation, body as Action);
     const workers = { use: (_id, _token, work) => work(this.#worker) } as ApiCall['workers'];
     const call = { workers, path: {}, gone: this.#ended.signal, body: checked(route.body!, body, 'the body') };
-    return route.handle(call as ApiCall);
+    return route.handle({ ...call, virtualMs: this.#cluster.shard.nowMs } as ApiCall);
   }
 
   async #act(operation: string, action: Action): Promise<unknown> {

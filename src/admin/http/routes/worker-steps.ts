@@ -295,7 +295,9 @@ type StepCall = ApiCall<
 >;
 
 /** Adds the fields that all requests for steps have. */
-function marked({ body }: StepCall, { step, ...request }: StepRequest): StepRequest {
+function marked({ body, virtualMs }: StepCall, { step, ...request }: StepRequest): StepRequest {
+  if (step.untilMs && step.untilMs > (virtualMs ?? Date.now()) + waitMsMax)
+    throw invalidBody('until may be at most 10 years ahead');
   return {
     ...request,
     step: { ...step, traceparent: body.traceparent ?? null, ...(body.inOrder && { inOrder: true }) },
@@ -334,9 +336,7 @@ function resultOf(field: 'result' | 'value', given: unknown): Step {
 }
 
 function untilMsOf(until: string | undefined): number | undefined {
-  const untilMs = until === undefined ? undefined : Math.max(0, Date.parse(until));
-  if ((untilMs ?? 0) > Date.now() + waitMsMax) throw invalidBody('until may be at most 10 years ahead');
-  return untilMs;
+  return until === undefined ? undefined : Math.max(0, Date.parse(until));
 }
 
 const sleepFields = {
