@@ -8,7 +8,7 @@ from importlib.metadata import requires, version
 from urllib.request import ProxyHandler, build_opener
 
 from hello import greet, worker
-from taskd.testing import TestServer
+from taskd.testing import TestServer, run_processor
 
 assert shutil.which("node") is None
 assert f'taskd-server=={version("taskd-server")} ; extra == "server"' in requires("taskd"), (
@@ -22,6 +22,7 @@ for taskctl in (["taskctl"], [sys.executable, "-m", "taskd", "taskctl"]):
     assert "SUCCEEDED" in subprocess.check_output([*taskctl, "runs", "ls", "hello"], text=True)
     assert subprocess.run([*taskctl, "no-such-command"], capture_output=True).returncode == 2
 
+assert run_processor(greet, {"name": "kit"}) == "hello kit"
 with TestServer() as server:
     os.environ["TASKD_HTTP"] = server.url
     server.start(worker)
