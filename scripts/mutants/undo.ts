@@ -26,7 +26,7 @@ export const undoMutants: readonly MutantList[] = [
     mutants: [
       {
         name: 'a wait with cancellable: false outlasts the cancel',
-        edits: [[`${core}/replay/steps/step-machine.js`, ' && !outlastsCancel(wait, rules)', ''] as const],
+        edits: [[`${core}/replay/steps/step-machine.js`, ' && !goesOnAfterCancel(wait, rules)', ''] as const],
       },
       {
         name: 'a suspension with such a wait stops the time limit',

@@ -205,7 +205,7 @@ export class NameServerSession {
     const sentMs = this.#runtime.clock.monotonicMs();
     this.#unanswered++;
     try {
-      const { message } = await connection.call(beat, { standsBy: true }, { deadlineMs: unansweredMax * beatMs });
+      const { message } = await connection.call(beat, {}, { deadlineMs: unansweredMax * beatMs });
       if (this.#connection !== connection) return;
       this.#unanswered = 0;
       if (message.frozen) this.leaveIfPossible(connection);

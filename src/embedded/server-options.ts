@@ -27,7 +27,7 @@ export interface ServerOptions {
    */
   readonly localUsers?: string | number | readonly (string | number)[] | undefined;
   /**
-   * The previous release: `'0.5.0'`. The server writes only what that release reads, so that you can go back to it.
+   * The previous release: `'0.6.0'`. The server writes only what that release reads, so that you can go back to it.
    * Default: none.
    */
   readonly compatibleWith?: string | undefined;

@@ -29,9 +29,7 @@ export function entryFromHistory(brokers: Ask, id: string, deadline?: Deadline):
 /** Returns the replay of a dead run without its values, if the history has it. Throws like `entryFromHistory`. @internal */
 export async function replayFromHistory(brokers: Ask, { id, app }: Run, deadline: Deadline): Promise<Run | undefined> {
   const entry = await firstEntry(brokers, { app, replayOf: id }, deadline);
-  const found = entry && runOf(entry.run as taskd.RunView);
-  // An older broker ignores the condition.
-  return found?.replayOf === id ? found : undefined;
+  return entry && runOf(entry.run as taskd.RunView);
 }
 
 async function firstEntry(

@@ -104,7 +104,7 @@ function notAcquired(shard: number): TaskdError {
   return notReady(`shard ${shard} is not in service yet: try again, and see the schedulers' logs if this lasts`, 100);
 }
 
-export function upgradeIncomplete({ name }: Release, what = 'this program'): TaskdError {
+function upgradeIncomplete({ name }: Release): TaskdError {
   const remedy = `upgrade all servers to ${name} or later, and remove --compatible-with from those that have it`;
-  return notReady(`the cluster's upgrade to ${name} is not complete, and ${what} needs it: ${remedy}`, 1_000);
+  return notReady(`the cluster's upgrade to ${name} is not complete, and this program needs it: ${remedy}`, 1_000);
 }

@@ -17,7 +17,7 @@ import type { Paging } from '../runtime/paging.js';
 import { elapse, wokenWithin } from '../runtime/waiting.js';
 import { Deadline, type Limit } from './deadline.js';
 import { dataReplaced, type LogMark } from './log-mark.js';
-import { RulesWait, upgradeIncomplete } from './rules-wait.js';
+import { RulesWait } from './rules-wait.js';
 
 /** Where an app is stored. The app's id and its home shard never change. */
 export interface App {
@@ -250,15 +250,10 @@ export class Schedulers implements Paging {
   }
 
   /** True if all shards have this release's replay rules. Once they have, no scheduler is asked again. */
-  async isUpgraded(limit?: Limit): Promise<boolean> {
+  async isUpgraded(): Promise<boolean> {
     if (this.#isUpgraded) return true;
-    const { rules } = await this.ask(anyShard, listApps, { mayBeStale: true, needsRules: true }, limit);
+    const { rules } = await this.ask(anyShard, listApps, { mayBeStale: true, needsRules: true });
     return (this.#isUpgraded ||= rules >= ownRelease.rules);
-  }
-
-  /** Call this before sending `what`, if a shard with older rules would ignore it. Rejects with NOT_READY. */
-  async checkUpgraded(what: string, limit: Limit): Promise<void> {
-    if (!(await this.isUpgraded(limit))) throw upgradeIncomplete(ownRelease, what);
   }
 
   /** Like `app()`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */

@@ -5,7 +5,13 @@
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { settingName } from '../base/setting-names.js';
-import { replayRulesBudgets, replayRulesFloor, replayRulesNewest, replayRulesTasks } from './replay-rules.js';
+import {
+  replayRulesBudgets,
+  replayRulesCentre,
+  replayRulesFloor,
+  replayRulesNewest,
+  replayRulesTasks,
+} from './replay-rules.js';
 
 export interface Release {
   /** Such as `0.3.0`. Empty if the data doesn't name its release. */
@@ -16,14 +22,17 @@ export interface Release {
 
 /** What data needs if it has no stamp. The releases up to 0.3.0 wrote none. */
 export const unstampedRelease: Release = { name: '0.3.0', rules: replayRulesBudgets };
+/** The oldest release whose libraries work with this one's servers. */
+export const oldestLibrary: Release = { name: '0.5.0', rules: replayRulesCentre };
 /** The oldest release whose servers may run beside this one's. */
-export const floorRelease: Release = { name: '0.5.0', rules: replayRulesFloor };
+export const floorRelease: Release = { name: '0.6.0', rules: replayRulesFloor };
 /** The release that this code is, or will become. */
-export const ownRelease: Release = { name: '0.6.0', rules: replayRulesNewest };
+export const ownRelease: Release = { name: '0.7.0', rules: replayRulesNewest };
 /** The releases that a stamp can name, oldest first. */
 const releases: readonly Release[] = [
   unstampedRelease,
   { name: '0.4.0', rules: replayRulesTasks },
+  oldestLibrary,
   floorRelease,
   ownRelease,
 ];
@@ -43,12 +52,12 @@ export function releaseFor(rules: number): Release {
 
 /**
  * The replay rules of the release that a library belongs to. `software` is such as `taskd-node/0.6.0` or
- * `taskd-python/0.6.0.dev0`. A newer release than this one counts as this one, and any other text as the floor.
+ * `taskd-python/0.6.0.dev0`. A newer release than this one counts as this one, and any other text as `oldestLibrary`.
  */
 export function libraryRulesOf(software: string): number {
   const version = /^taskd-[a-z]+\/(\d+\.\d+)\.\d/.exec(software)?.[1] ?? '0.0';
   const known = releases.findLast(({ name }) => rankOf(name) <= rankOf(version));
-  return Math.max(known?.rules ?? 0, floorRelease.rules);
+  return Math.max(known?.rules ?? 0, oldestLibrary.rules);
 }
 
 /** Orders versions by their first two numbers. */

@@ -94,6 +94,6 @@ export const replayRulesOutcomes = 37;
 export const replayRulesCancels = 38;
 
 /** No shard is acquired with older rules. So an owner, and a client that has located its app, can rely on these. */
-export const replayRulesFloor: number = replayRulesCentre;
+export const replayRulesFloor: number = replayRulesOutcomes;
 /** The newest rules that this program knows. */
 export const replayRulesNewest: number = replayRulesCancels;

@@ -248,11 +248,11 @@ class Roles implements RunningRoles {
 
   /** Accepts connections. The roles have registered their handlers, so each request gets an answer. */
   async #listen(): Promise<void> {
-    const { rpc, listen, roles, protection, metrics, release } = this.#host;
+    const { rpc, listen, roles, protection, metrics } = this.#host;
     const { brokers, needsTokens } = this.#options;
     rpc.onCall(listConnections, (_request, call) => call.reply(rpc.list(call.peer)));
     rpc.onCall(serverHealth, (_request, call) => call.reply(this.#health()));
-    protection?.register(rpc, release);
+    protection?.register(rpc);
     refuseAbsentRoles(rpc, roles);
     protection?.addMetrics(metrics);
     if (brokers === undefined) await protection?.inviteLocalAdmin(listen);

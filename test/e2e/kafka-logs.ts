@@ -68,7 +68,7 @@ export async function testLogs(t: Test, kafka: LocalKafka): Promise<void> {
     const older = await kafkaCluster(runtime, parseKafkaUrl(url), 60_000, process.env);
     t.teardown(() => older.close());
     older.release = floorRelease;
-    await t.rejects(older.connect(false), /needs taskd 0.6.0 or later .*remove --compatible-with/);
+    await t.rejects(older.connect(false), /needs taskd 0.7.0 or later .*remove --compatible-with/);
     await newer.write({ kind: 'needs', release: { name: '7.1.0', rules: 99 } });
     await t.rejects(connected(t, url), /needs taskd 7.1.0 or later/);
   });

@@ -14,7 +14,7 @@ import { openHttpServer } from '../support/http-server.js';
 import { ManualClock } from '../support/manual-clock.js';
 import t from '../support/tap.js';
 
-const incomplete = /upgrade to 0\.6\.0 is not complete.*upgrade all servers.*remove --compatible-with/;
+const incomplete = /upgrade to 0\.7\.0 is not complete.*upgrade all servers.*remove --compatible-with/;
 
 function openCluster(release: Release) {
   const cluster = new FolderCluster(1, ['server']);
@@ -89,6 +89,7 @@ t.test('a server that has just started causes no warning', async (t) => {
 t.test('the HTTP API works in the middle of an upgrade', async (t) => {
   const server = await openHttpServer(t, { release: floorRelease });
   t.match(await server.ask('POST', '/apps/app/runs', { body: { processor: 'p' } }), { body: { id: /^\d+:\d+$/ } });
+  t.equal((await server.ask('PUT', '/apps/app/limits', { body: { concurrency: 1, expectedVersion: 0 } })).status, 200);
 });
 
 /** A scheduler whose shard 0 has the newest rules. The test sets the state of shard 1, which is the app's home. */

@@ -19,7 +19,7 @@ import { addressesOf } from '../sim/replicas/brokers.js';
 import t from '../support/tap.js';
 
 const [older, newest] = [floorRelease, ownRelease];
-const tooOld = releaseFor(25);
+const tooOld = releaseFor(30);
 const addresses = addressesOf(3);
 const replicated = { brokers: addresses, nameServers: addresses };
 /** Longer than the interval at which an owner asks for newer rules. */
@@ -106,7 +106,7 @@ await t.test('a server keeps the way back until it starts without --compatible-w
   await cluster.start(0, newest).pass();
   t.same([cluster.shardRules(0), await cluster.needs(0)], [newest.rules, [newest]]);
   await cluster.start(0, older).pass();
-  t.match(cluster.refusals[0], /\/data needs taskd 0.6.0 or later .*remove --compatible-with/);
+  t.match(cluster.refusals[0], /\/data needs taskd 0.7.0 or later .*remove --compatible-with/);
 });
 
 await t.test('a server and a repair refuse the folder of a later release, and name that release', async (t) => {
@@ -140,13 +140,13 @@ await t.test('one broker of three holds the upgrade back, also while it is down'
   cluster.stop(2);
   await cluster.pass(5 * upgradeMs);
   t.same([cluster.shardRules(0), await cluster.needs(0, 1, 2)], [older.rules, [older, older, older]]);
-  t.match(cluster.lines.join('\n'), /upgrade to 0.6.0 is not complete.*broker 3 is down/);
+  t.match(cluster.lines.join('\n'), /upgrade to 0.7.0 is not complete.*broker 3 is down/);
   await cluster.start(2, newest, replicated).pass(upgradeMs);
   t.same([cluster.shardRules(0), await cluster.needs(0, 1, 2)], [newest.rules, [newest, newest, newest]]);
 
   const emptied = { ...replicated, dataFolder: '/empty' };
   await cluster.start(2, older, emptied).pass();
-  t.match(cluster.refusals[2], /needs taskd 0.6.0 or later .*start broker 3 with that release/, 'no way around');
+  t.match(cluster.refusals[2], /needs taskd 0.7.0 or later .*start broker 3 with that release/, 'no way around');
   await cluster.start(2, newest, emptied).pass();
   t.same((await cluster.meta(2, '/empty')).needs, newest, 'a folder that joins gets the mark');
 });
@@ -170,7 +170,7 @@ await t.test('no shard is acquired while a server is below the floor', async (t)
   await cluster.start(1, newest, { roles: ['broker'] }).pass();
   await cluster.start(2, newest, { roles: ['scheduler'] }).pass(upgradeMs);
   t.equal(cluster.metric(2, 'scheduler_shards_owned'), 0);
-  t.match(cluster.lines.join('\n'), /may take no shards.*server0 acts as a release before 0.5.0.*stop all servers/);
+  t.match(cluster.lines.join('\n'), /may take no shards.*server0 acts as a release before 0.6.0.*stop all servers/);
   await cluster.start(0, newest, { roles: ['nameserver'] }).pass(upgradeMs);
   t.same([cluster.metric(2, 'scheduler_shards_owned'), cluster.shardRules(2)], [1, newest.rules]);
 });
@@ -178,7 +178,7 @@ await t.test('no shard is acquired while a server is below the floor', async (t)
 await t.test('a broker refuses a scheduler below the floor', async (t) => {
   const cluster = await new Cluster().start(0, older, { roles: ['nameserver', 'broker'] }).pass();
   await cluster.start(1, tooOld, { roles: ['scheduler'] }).pass();
-  t.match(cluster.refusals[1], /the scheduler server1 acts as a release before 0.5.0/);
+  t.match(cluster.refusals[1], /the scheduler server1 acts as a release before 0.6.0/);
 });
 
 await t.test(
@@ -212,7 +212,7 @@ for (const [last, role] of roleNames.entries()) {
     await cluster.start(last, newest, { roles: [role] }).pass(upgradeMs);
     t.same([cluster.shardRules(2), await cluster.needs(1)], [newest.rules, [newest]]);
     await cluster.start(2, older, { roles: ['scheduler'] }).pass();
-    t.match(cluster.refusals[2], /needs taskd 0.6.0 or later .*start the scheduler server2 with that release/);
+    t.match(cluster.refusals[2], /needs taskd 0.7.0 or later .*start the scheduler server2 with that release/);
   });
 }
 
@@ -253,7 +253,7 @@ const acquire = (release: string): NewRecord => ({
 const unknown = { type: 125, value: Uint8Array.of(8, 1) };
 for (const [what, topic, record, reason] of [
   ['newer rules', 'taskd.jobs', acquire('7.1.0'), /shard 0 needs taskd 7.1.0 or later/],
-  ['newer rules without a release', 'taskd.jobs', acquire(''), /shard 0 needs a newer release than 0.6.0/],
+  ['newer rules without a release', 'taskd.jobs', acquire(''), /shard 0 needs a newer release than 0.7.0/],
   ['an unknown record of a shard', 'taskd.jobs', unknown, /shard 0 has a record of the unknown type 125/],
   ['an unknown record about apps', 'taskd.apps', unknown, /list of apps has a record of the unknown type 125/],
 ] as const) {
@@ -276,6 +276,6 @@ await t.test('no record of a client stops a server', async (t) => {
 });
 
 await t.test('a release is read as people type it', async (t) => {
-  for (const text of ['0.5.0', 'v0.5.0', '0.5', ' 0.5.0 ']) t.equal(parseRelease(text), older);
-  for (const text of ['0.4.0', '0.6.0', '30', '']) t.match(parseRelease(text), /must be 0.5.0;/);
+  for (const text of ['0.6.0', 'v0.6.0', '0.6', ' 0.6.0 ']) t.equal(parseRelease(text), older);
+  for (const text of ['0.5.0', '0.7.0', '37', '']) t.match(parseRelease(text), /must be 0.6.0;/);
 });

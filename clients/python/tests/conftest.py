@@ -107,7 +107,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Taskd]:
 def upgrading(tmp_path: Path) -> Iterator[Taskd]:
     """A server in the middle of an upgrade. A new `start` completes it."""
     check_of.cache_clear()  # An earlier server may have had the same port.
-    started = Taskd(tmp_path / "data", "--compatible-with", "0.5.0")
+    started = Taskd(tmp_path / "data", "--compatible-with", "0.6.0")
     yield started
     started.stop(9)
 

@@ -23,7 +23,7 @@ def test_clients_and_workers_go_on_when_the_upgrade_is_complete(upgrading: Taskd
     worker, errors = taskd.Worker(app, url=upgrading.url), list[Exception]()
     worker.task(lambda ctx, number: 2 * number, name="double")
     worker.on("error", errors.append)
-    with pytest.raises(taskd.Unavailable, match=r"it works as release 0\.5\.0"):
+    with pytest.raises(taskd.Unavailable, match=r"it works as release 0\.6\.0"):
         taskd.Client(upgrading.url, retry_for=0).submit(app, "double", 0)
     client, twin = taskd.Client(upgrading.url, retry_for=120), taskd.AsyncClient(upgrading.url, retry_for=120)
     with worker.in_background(), ThreadPoolExecutor(2) as threads:

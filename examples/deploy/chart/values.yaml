@@ -1,5 +1,5 @@
 # The image that you have built from the Containerfile. The tag's default is the chart's version. One string works too:
-# "image: registry.example.org/taskd:0.6.0".
+# "image: registry.example.org/taskd:0.7.0".
 image:
   repository: ""
   tag: ""

@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set replicas=3
-# Checksum: 1f06f40da43b122a
+# Checksum: b01607dbd01f7524
 ---
 # Source: taskd/templates/servers.yaml
 apiVersion: policy/v1
@@ -10,9 +10,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -29,9 +29,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
   annotations:
     {}
 ---
@@ -45,9 +45,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -59,9 +59,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -73,9 +73,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/scripts.yaml
 apiVersion: v1
@@ -86,9 +86,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 data:
   release.json: |
     {
@@ -344,9 +344,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/scripts.yaml
 # Kubernetes refuses another number of replicas here, also where Helm can't look at the installed release. Argo CD then
@@ -359,9 +359,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
   annotations:
     argocd.argoproj.io/sync-wave: "-1"
 immutable: true
@@ -379,9 +379,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -401,9 +401,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -424,9 +424,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
     app.kubernetes.io/component: servers
     app.kubernetes.io/part-of: taskd
     app: taskd
@@ -449,9 +449,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
   annotations:
     {}
 spec:
@@ -473,9 +473,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -495,9 +495,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -517,9 +517,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -539,9 +539,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   serviceName: taskd
   replicas: 3

@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set replicas=1
-# Checksum: bbc914ad4a21c697
+# Checksum: 86322d58c08ba910
 ---
 # Source: taskd/templates/secrets.yaml
 apiVersion: v1
@@ -10,9 +10,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
   annotations:
     {}
 ---
@@ -26,9 +26,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -40,9 +40,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/secrets.yaml
 # The servers' pods fill this Secret. It has no data here, so an upgrade leaves its content alone.
@@ -54,9 +54,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/scripts.yaml
 apiVersion: v1
@@ -67,9 +67,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 data:
   release.json: |
     {
@@ -325,9 +325,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 ---
 # Source: taskd/templates/scripts.yaml
 # Kubernetes refuses another number of replicas here, also where Helm can't look at the installed release. Argo CD then
@@ -340,9 +340,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
   annotations:
     argocd.argoproj.io/sync-wave: "-1"
 immutable: true
@@ -359,9 +359,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -381,9 +381,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -404,9 +404,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
     app.kubernetes.io/component: servers
     app.kubernetes.io/part-of: taskd
     app: taskd
@@ -429,9 +429,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
   annotations:
     {}
 spec:
@@ -453,9 +453,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   # Servers must reach each other to become ready.
   publishNotReadyAddresses: true
@@ -475,9 +475,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   serviceName: taskd
   replicas: 1

@@ -1,5 +1,5 @@
 # Made by: helm template taskd chart --namespace default --set workers.replicas=2 --show-only templates/workers.yaml
-# Checksum: 4cb03bf4b9e4aad7
+# Checksum: 367ca977c78bf206
 ---
 # Source: taskd/templates/workers.yaml
 apiVersion: apps/v1
@@ -10,9 +10,9 @@ metadata:
   labels:
     app.kubernetes.io/name: "taskd"
     app.kubernetes.io/instance: "taskd"
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: taskd-0.6.0
+    helm.sh/chart: taskd-0.7.0
 spec:
   replicas: 2
   selector:

@@ -1,14 +1,17 @@
 /**
- * `npm run e2e -- beside BUILT_CLONE_OF_THE_LAST_RELEASE`: clients and workers of that release work beside those of this tree, on a
- * server of this tree. It runs in Node.js, and then in Python. values.ts then sends values between the two releases.
+ * `npm run e2e -- beside BUILT_CLONE_OF_A_RELEASE`: clients and workers of that release work beside those of this tree, on a
+ * server of this tree. It runs in Node.js, and then in Python. If the release's libraries know no types, values.ts then
+ * sends values between the two releases.
  */
 
 import { deepStrictEqual } from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { libraryRulesOf } from '../../../src/model/releases.js';
+import { replayRulesLibraries } from '../../../src/model/replay-rules.js';
 import { python, withDependencies } from '../../cache/python.js';
 import { libraryOf } from '../../support/library.js';
 import { root } from '../../support/programs.js';
@@ -17,7 +20,7 @@ import { checkValues } from './values.js';
 
 const release = resolve(process.argv[2] ?? '');
 if (process.argv.length !== 3 || !existsSync(join(release, 'build'))) {
-  process.stderr.write('e2e: beside needs a built clone of the last release\n');
+  process.stderr.write('e2e: beside needs a built clone of a release\n');
   process.exit(2);
 }
 
@@ -128,9 +131,10 @@ async function check({ client }: TemporaryServer, { app, work, submit }: Languag
   await stopOld();
 }
 
+const { version } = JSON.parse(readFileSync(join(release, 'package.json'), 'utf8')) as { version: string };
 const interpreter = await withDependencies(python, []);
 await withServer(async (server) => {
   await check(server, inNode(server));
   await check(server, inPython(server, interpreter));
-  await checkValues(server, release, interpreter);
+  if (libraryRulesOf(`taskd-node/${version}`) < replayRulesLibraries) await checkValues(server, release, interpreter);
 });

@@ -32,14 +32,12 @@ export interface Edits<S, N extends string> {
   readonly fields: Texts<N>;
   set(name: N, value: string): void;
   /** `write` must send `expectedVersion`. Rejects with `NotSaved` if the user has to check the form first. */
-  save(write: (expectedVersion: number | undefined) => Promise<S>): Promise<S>;
+  save(write: (expectedVersion: number) => Promise<S>): Promise<S>;
 }
 
 export class NotSaved extends Error {}
 
 const triesMax = 3;
-/** During an upgrade, the server can't check a version, so only the form compares the fields. */
-const noVersions = 'UNSUPPORTED_VERSION';
 
 /** `loaded` is undefined for something new. `proposed` are fields that the form begins with. */
 export function useEdits<S extends Versioned, N extends string>(
@@ -80,7 +78,7 @@ export function useEdits<S extends Versioned, N extends string>(
   };
 
   const save: Edits<S, N>['save'] = async (write) => {
-    let expected: number | undefined = version;
+    let expected = version;
     for (let tries = 1; ; tries++) {
       try {
         const saved = await write(expected);
@@ -88,11 +86,11 @@ export function useEdits<S extends Versioned, N extends string>(
         return saved;
       } catch (error) {
         const code = error instanceof ApiError ? error.code : undefined;
-        if (code !== 'CONFLICT' && code !== 'NOT_FOUND' && code !== noVersions) throw error;
+        if (code !== 'CONFLICT' && code !== 'NOT_FOUND') throw error;
         const current = await find<S>(subject.path);
         compare(current);
         // A program that puts the same settings at each start changes only the version.
-        const next = code === noVersions ? undefined : (current?.version ?? 0);
+        const next = current?.version ?? 0;
         if (next === expected || tries === triesMax) throw error;
         expected = next;
       }

@@ -1,11 +1,9 @@
 /** Converts what an HTTP worker's login says about its tasks, with the same checks and defaults as `task()` has. */
 
 import { z } from 'zod';
-import { invalid, isTaskdError, notReady, TaskdError } from '../../base/errors.js';
+import { invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { settingParts, type TaskSettings } from '../../model/declared-task.js';
-import { type Release, releaseFor } from '../../model/releases.js';
-import { replayRulesDefaults } from '../../model/replay-rules.js';
 import { stepNameLengthMax } from '../../model/steps.js';
 import { computableNames, declarationOf, declaredSignals } from '../../model/task-declaration.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -81,11 +79,4 @@ export function tasksOfJobs(
     throw invalid(`job ${shown(name)}: it is not the schedule of one of the worker's tasks: ${remedy}`);
   }
   return Object.fromEntries(Object.keys(jobs).map((name) => [name, {}]));
-}
-
-/** Throws NOT_READY if a cluster that works as `release` would ignore the schedule in a declaration. */
-export function checkUpgraded(release: Release): void {
-  if (release.rules >= replayRulesDefaults) return;
-  const { name } = releaseFor(replayRulesDefaults);
-  throw notReady(`"jobs" without "jobSet" needs a complete upgrade to ${name}: complete it, or add "jobSet"`, 1_000);
 }

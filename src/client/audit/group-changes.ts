@@ -1,5 +1,5 @@
 /** Reads who has replayed and purged the dead letters of groups. The broker finds that in their topics. */
-import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import { isTaskdError } from '../../base/errors.js';
 import { groupSource } from '../../model/audit.js';
 import type { AuditAction } from '../../model/audit-actions.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -26,8 +26,7 @@ export async function groupChanges(
     return { entries: (entries as taskd.GroupAuditEntry[]).map(placed), more, gaps: isCounting ? [stillReading] : [] };
   } catch (error) {
     if (!isTaskdError(error)) throw error;
-    // Brokers up to release 0.5.0 keep no such entries.
-    return { entries: [], more: false, gaps: error.code === ErrorCode.UNKNOWN_METHOD ? [] : [noBroker] };
+    return { entries: [], more: false, gaps: [noBroker] };
   }
 }
 

@@ -112,12 +112,7 @@ export class Alarms {
 
 /** @internal */
 export async function readAlarms(schedulers: Schedulers, deadline: Deadline): Promise<AlarmList> {
-  const { alarms, more, receivers, schedulerAlarms } = await schedulers.ask(
-    anyShard,
-    listAlarms,
-    { knowsProblems: true },
-    deadline,
-  );
+  const { alarms, more, receivers, schedulerAlarms } = await schedulers.ask(anyShard, listAlarms, {}, deadline);
   const allReceivers = (receivers as taskd.ReceiverState[]).map(({ receiver }) => receiver);
   const aboutScheduler = (schedulerAlarms as taskd.SchedulerAlarm[]).map(
     ({ kind, server, sinceMs, problems, receivers }) => ({

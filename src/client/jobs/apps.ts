@@ -292,7 +292,6 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
     const fields = limitFields(limits);
     await this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, async (app, deadline) => {
       const what = 'the change of the limits';
-      await this.#log.checkVersionsExist(fields, deadline);
       const value = taskd.AppLimits.encode({ ...fields, appId: app.appId }).finish();
       const { stored, settings } = await this.#log.command(app, what, taskd.RecordType.APP_LIMITS, value, deadline);
       if (settings.mayRecall) await this.#controls.confirm('limits', what, app, stored, deadline);
@@ -324,7 +323,6 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
       ...versionFields(retention),
     };
     await this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, async (app, deadline) => {
-      await this.#log.checkVersionsExist(fields, deadline);
       const value = taskd.AppRetention.encode({ ...fields, appId: app.appId }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.APP_RETENTION, value, deadline);
       await this.#log.obeyed(app, what, stored, deadline);

@@ -132,7 +132,6 @@ export class Budgets {
     const what = 'the change of the budget';
     const create = !put.remove && !put.value;
     return this.#schedulers.changeApp(appName, { verb: 'manage', create }, async (app, deadline) => {
-      await this.#log.checkVersionsExist(put, deadline);
       const value = taskd.BudgetPut.encode({ ...put, appId: app.appId }).finish();
       const stored = await this.#log.append(app, taskd.RecordType.BUDGET_PUT, value, deadline);
       await this.#controls.confirm({ budget: put.name }, what, app, stored, deadline);

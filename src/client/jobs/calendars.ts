@@ -89,7 +89,6 @@ export class Calendars {
 
   #change(appName: string, put: taskd.CalendarPut.$Properties): Promise<void> {
     return this.#schedulers.changeApp(appName, { verb: 'manage', create: !put.remove }, async (app, deadline) => {
-      await this.#log.checkVersionsExist(put, deadline);
       const value = taskd.CalendarPut.encode({ ...put, appId: app.appId }).finish();
       await this.#log.command(app, 'the change of the calendar', taskd.RecordType.CALENDAR_PUT, value, deadline);
     });

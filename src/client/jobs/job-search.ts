@@ -25,7 +25,7 @@ export interface JobSearch extends AbortOptions {
   readonly processor?: string;
   /** True: only jobs whose last run is dead, or whose attempts keep failing. See `Job.failing`. */
   readonly failing?: boolean;
-  /** True: only jobs with `after` or `sharedWith`. A scheduler of 0.5.0 ignores it. @internal */
+  /** True: only jobs with `after` or `sharedWith`. @internal */
   readonly isLinked?: boolean;
   /** Only jobs that sort after this one, such as the last job of the previous page. */
   readonly after?: Pick<Job, 'app' | 'name'>;

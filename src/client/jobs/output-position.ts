@@ -1,5 +1,5 @@
 /** A reader's position in the output of one run, and the requests that move it. */
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { readOutput } from '../../net/wire/methods.js';
@@ -46,7 +46,7 @@ export class OutputPosition {
   async start(from: WatchStart, signal: AbortSignal | undefined, fields?: Fields): Promise<taskd.ReadOutputResponse> {
     const start = from === 'latest' ? OUTPUT_START_LATEST : OUTPUT_START_RESTART;
     const answer = await this.ask({ ...fields, start }, signal);
-    this.index = checkedIndex(answer);
+    this.index = answer.index!;
     this.isNew = this.index < answer.count;
     return answer;
   }
@@ -110,11 +110,4 @@ export class OutputPosition {
     const { index, offset, isNew: skipsExpired } = this;
     return { index, offset, skipsExpired, ...fields, ...parseRunId(this.id) };
   }
-}
-
-/** An older server would ignore `from` and `children`. @internal */
-export function checkedIndex({ index }: taskd.ReadOutputResponse): number {
-  if (index != null) return index;
-  const message = "the server is too old for a watch with 'from' or 'children': upgrade it, or leave them out";
-  throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, message);
 }

@@ -17,7 +17,7 @@ import { outputPageBytes, outputPageChildren } from '../../model/run-output.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { elapse } from '../../runtime/waiting.js';
 import { cursorText, readCursor } from './output-cursor.js';
-import { checkedIndex, OutputPosition } from './output-position.js';
+import { OutputPosition } from './output-position.js';
 import type { WaitSources } from './run-lookup.js';
 import type { EncodedOutput, OutputPage, WatchStart } from './run-output.js';
 
@@ -211,7 +211,6 @@ export class OutputTree {
         if (answer === 'expired') yield { type: 'expired', runId: position.id };
         return;
       }
-      checkedIndex(answer);
       first ??= answer;
       const closes = isLast || answer.hasEnded;
       for (const child of [...run.open]) yield* this.#read(child, closes, signal);

@@ -6,7 +6,7 @@ import { checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { RunCount } from '../../model/generated/answers/outcomes.js';
 import { lackLabelOf, searchedSettings } from '../../model/lack-labels.js';
-import { needsHistory, selectsByWait } from '../../model/run-filter.js';
+import { needsHistory } from '../../model/run-filter.js';
 import { checkedGrouping, countedFields, type Grouping, groupOf, RunTally } from '../../model/run-tally.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { countEndedRuns, countRuns } from '../../net/wire/methods.js';
@@ -130,7 +130,6 @@ async function byServers(
   { filter, by, label, limit, signal, isLate }: Query,
 ): Promise<Counted & { agreesWithSearch: boolean }> {
   const deadline = schedulers.queryDeadline();
-  if (selectsByWait(filter)) await schedulers.checkUpgraded('a condition on what runs wait for', deadline);
   const ofShards = new Map<number, taskd.CountRunsResponse>();
   const ofHistory: taskd.CountRunsResponse[] = [];
   const ask = async (shard: number, jobsTopicId = 0): Promise<void> => {

@@ -1,7 +1,7 @@
 import type { Deadline } from '../../link/deadline.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import { type Run, runOf } from '../../model/run.js';
-import { needsHistory, selectsByWait } from '../../model/run-filter.js';
+import { needsHistory } from '../../model/run-filter.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { searchEndedRuns, searchRuns } from '../../net/wire/methods.js';
 import type { RunSources } from './run-lookup.js';
@@ -44,8 +44,6 @@ export async function* searchPages(
   deadline: Deadline = schedulers.queryDeadline(),
 ): AsyncGenerator<MergedPage, void, undefined> {
   const filter = given.text ? { ...given, withCandidates: true } : given;
-  if (filter.wholeText) await schedulers.checkUpgraded('an erasure by text', deadline);
-  if (selectsByWait(filter)) await schedulers.checkUpgraded('a condition on what runs wait for', deadline);
   const merge = new SearchMerge(positionOf, start);
   let jobsTopicId = 0;
   let hasHidden = false;

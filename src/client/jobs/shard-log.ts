@@ -1,11 +1,9 @@
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Producer } from '../../link/producer/producer.js';
-import { upgradeIncomplete } from '../../link/rules-wait.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
 import { authorHeaders } from '../../model/audit.js';
-import { ownRelease } from '../../model/releases.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { appSettings, awaitErasure } from '../../net/wire/methods.js';
 import { BatchClass } from '../../storage/batch/header.js';
@@ -91,12 +89,6 @@ export class ShardLog {
     } catch (error) {
       throw isTaskdError(error, ErrorCode.NOT_FOUND) ? dataReplaced(error) : error;
     }
-  }
-
-  /** Rejects with UNSUPPORTED_VERSION if the record has an expected version, and a shard would ignore that. */
-  async checkVersionsExist(record: { readonly expectedVersion?: number | null }, deadline: Deadline): Promise<void> {
-    if (record.expectedVersion == null || (await this.#schedulers.isUpgraded(deadline))) return;
-    throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, upgradeIncomplete(ownRelease, 'an expected version').message);
   }
 
   /**

@@ -98,7 +98,6 @@ export class SignalSender {
     try {
       const message = await given;
       const { target } = message;
-      if (message.fields.about) await this.#schedulers.checkUpgraded('a signal with about', deadline);
       const isByKey = typeof target === 'object' && target !== null;
       const { shard } = isByKey ? await this.#appOf(target, message, deadline) : parseRunId(target);
       await entry.begun;

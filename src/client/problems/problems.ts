@@ -100,14 +100,11 @@ export class Problems {
     const all = answers.flatMap(({ value, shard }) =>
       [...value.problems, ...(value.further?.problems ?? [])].map((each) => problemIn(each as taskd.Problem, shard)),
     );
-    const missing = shards.filter((_, i) => asked[i]!.status === 'rejected' || asked[i]!.value.further == null);
+    const missing = shards.filter((_, i) => asked[i]!.status === 'rejected');
     const failure = asked.find((each) => each.status === 'rejected');
-    const reason = shardsReason(missing);
-    const gaps: Problem[] = failure
-      ? unchecked(reason)(failure.reason).problems
-      : [{ kind: 'unchecked', ...worded(reason) }];
+    const gaps = failure ? unchecked(shardsReason(missing))(failure.reason).problems : [];
     return {
-      problems: [...Array.from(Map.groupBy(all, causeOf).values(), joined), ...(missing.length > 0 ? gaps : [])],
+      problems: [...Array.from(Map.groupBy(all, causeOf).values(), joined), ...gaps],
       omitted: answers.reduce((sum, { value }) => sum + value.omitted, 0),
     };
   }

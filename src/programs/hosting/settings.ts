@@ -287,7 +287,7 @@ export const settings: { readonly [Name in SettingName]: Setting<Values[Name]> }
   }),
   compatibleWith: setting('--compatible-with <release>', release, {
     readBy: 'all',
-    help: 'write only what the previous release, 0.5.0, reads, so that you can go back to it; remove it from all servers to complete an upgrade (default: none)',
+    help: 'write only what the previous release, 0.6.0, reads, so that you can go back to it; remove it from all servers to complete an upgrade (default: none)',
   }),
   scrubRate: setting('--scrub-rate <size>', parseRate, {
     readBy: ['broker'],

@@ -225,7 +225,7 @@ export abstract class Broker {
     this.#answer(cancelDelayed, async ({ delay }, request, { principal }) => ({
       cancelled: await delay.cancel(request, principal),
     }));
-    this.#answer(historyEnds, async ({ history }) => ({ ends: await history.ends(), obeysErasures: true }));
+    this.#answer(historyEnds, async ({ history }) => ({ ends: await history.ends() }));
     this.handle(searchHistory, (parts, request, call) => parts.history.search(request, call));
     this.handle(countEndedRuns, (parts, request, call) => parts.history.countRuns(request, call));
     this.handle(searchEndedRuns, (parts, request, call) => parts.history.searchRuns(request, call));

@@ -51,8 +51,6 @@ export interface IndexReport {
   readonly gaps: readonly Gap[] | undefined;
   /** The index has no run below this offset. */
   readonly oldest: number;
-  /** Always true: `gaps` hide no erasure. Without it, a scheduler of 0.5.0 takes an index with a gap for stale. */
-  readonly isVetted?: boolean | undefined;
   /** True if the sender keeps a stale index. */
   readonly hasStale?: boolean | undefined;
   /** When the index became ready, or its process last woke from a pause. Of three indexers, the latest resigns. */

@@ -155,7 +155,6 @@ export class OwnIndex {
       serial: this.#serial,
       gaps,
       oldest: this.#extent?.oldest ?? 0,
-      isVetted: true,
       hasStale: this.#stale.names.length > 0,
       address,
       sinceMs: this.#sinceMs,

@@ -15,7 +15,6 @@
 
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { Mutex } from '../../base/mutex.js';
-import type { Release } from '../../model/releases.js';
 import { Connections } from '../../net/rpc/connections.js';
 import { replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -51,7 +50,6 @@ export class BrokerKeys {
   readonly #folder: SecurityFolder;
   #cluster: ClusterKeeper | ClusterMember;
   #server: ServiceRegistry | undefined;
-  #release: Release | undefined;
   #connections: Connections | undefined;
   #exchange: TokenExchange | undefined;
   #localAdmin: Parameters<ClusterKeeper['inviteLocalAdmin']> | undefined;
@@ -103,9 +101,8 @@ export class BrokerKeys {
     await this.#keeper?.inviteLocalAdmin(server, others);
   }
 
-  register(server: ServiceRegistry, release?: Release): void {
+  register(server: ServiceRegistry): void {
     this.#server = server;
-    this.#release = release;
     server.onCall(compareTokens, ({ digest }, call) => replyWith(call, this.#compare(digest)));
     server.onCall(storeTokens, (request, call) => replyWith(call, this.#store(request)));
     if (this.#keeper !== undefined) this.#serve(this.#keeper);
@@ -131,7 +128,7 @@ export class BrokerKeys {
       () => readKeyCopy(this.#folder),
       () => this.#brokersMin(),
     );
-    keeper.register(this.#server!, this.#release, this.#exchange);
+    keeper.register(this.#server!, this.#exchange);
   }
 
   async #compare(digest: Uint8Array): Promise<taskd.CompareTokensResponse.$Properties> {

@@ -9,7 +9,6 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import { latestMs } from '../../base/typed-numbers.js';
 import { formatConnectionString } from '../../discovery/connection-string.js';
-import { ownRelease, type Release } from '../../model/releases.js';
 import { type Peer, replyWith, type ServiceRegistry } from '../../net/rpc/service.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import {
@@ -43,7 +42,7 @@ import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './sec
 import { Sessions } from './sessions.js';
 import { viewOf } from './token-copies.js';
 import type { IssuedToken } from './tokens.js';
-import { checkGrant, checkKnownTo, checkName, newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from './tokens.js';
+import { checkGrant, checkName, newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from './tokens.js';
 
 /** The private keys of a cluster. */
 export interface ClusterKeys {
@@ -247,8 +246,8 @@ export class ClusterKeeper {
     await optionalWrite(this.#logger, this.#folder.write('join', `${text}\n`));
   }
 
-  /** Registers the RPC handlers. `release` is the one that this server acts as. Only a replicated broker has `copies`. */
-  register(server: ServiceRegistry, release: Release = ownRelease, copies?: TokenCopies): void {
+  /** Registers the RPC handlers. Only a replicated broker has `copies`. */
+  register(server: ServiceRegistry, copies?: TokenCopies): void {
     const read = async <T>(work: () => T | Promise<T>): Promise<T> => {
       await copies?.gather();
       return work();
@@ -262,7 +261,6 @@ export class ClusterKeeper {
       replyWith(call, this.#join(request.nodeId, Buffer.from(request.publicKey), request.hosts)),
     );
     server.onCall(issueToken, ({ name, rights, expiresMs }, call) => {
-      checkKnownTo(release, rights);
       replyWith(
         call,
         change(() => this.#issue(name, rights, expiresMs === 0 ? undefined : expiresMs, call.peer)).then(
@@ -292,7 +290,6 @@ export class ClusterKeeper {
     );
     const sessions = new Sessions(this.tokens, this.#issuer, this.access, this.#now);
     server.onCall(beginSession, (request, call) => {
-      checkKnownTo(release, request.rights);
       const begun = change(() => sessions.begin(request));
       replyWith(
         call,
@@ -300,7 +297,6 @@ export class ClusterKeeper {
       );
     });
     server.onCall(issueLink, ({ name, rights }, call) => {
-      checkKnownTo(release, rights);
       const consoleUrl = this.#http === undefined ? '' : `${this.#http.url}/`;
       const link = change(() => sessions.issueLink(name, rights, changedBy(call.peer, this.#now())));
       replyWith(

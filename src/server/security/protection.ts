@@ -7,7 +7,6 @@ import { LoggedReasons } from '../../base/logged-reasons.js';
 import { dayMs } from '../../base/typed-numbers.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
 import type { HealthProblem } from '../../model/health-problem.js';
-import type { Release } from '../../model/releases.js';
 import type { AccessControl } from '../../net/rpc/access.js';
 import type { ServiceRegistry } from '../../net/rpc/service.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -102,8 +101,8 @@ export class Protection {
   }
 
   /** Registers the handlers for joining the cluster and for managing tokens. A `ClusterMember` has no such handlers. */
-  register(server: ServiceRegistry, release: Release): void {
-    if (!(this.#cluster instanceof ClusterMember)) this.#cluster.register(server, release);
+  register(server: ServiceRegistry): void {
+    if (!(this.#cluster instanceof ClusterMember)) this.#cluster.register(server);
   }
 
   problems(): HealthProblem[] {

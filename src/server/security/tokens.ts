@@ -8,13 +8,10 @@ import { JOSEError } from 'jose/errors';
 import { decodeJwt } from 'jose/jwt/decode';
 import { SignJWT } from 'jose/jwt/sign';
 import { jwtVerify } from 'jose/jwt/verify';
-import { ErrorCode, invalid, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { isTextList } from '../../base/objects.js';
 import { isSignInId } from '../../base/sign-in-ids.js';
-import { upgradeIncomplete } from '../../link/rules-wait.js';
-import { ownRelease, type Release } from '../../model/releases.js';
-import { replayRulesConsole } from '../../model/replay-rules.js';
 import { type AccessControl, isRight, Principal } from '../../net/rpc/access.js';
 
 /** Maximum tolerated clock skew between machines. */
@@ -138,12 +135,6 @@ export function checkGrant(name: string, rights: readonly string[]): void {
   const what =
     wrong === undefined ? 'a token needs at least one right' : `${JSON.stringify(wrong)} is not a valid right`;
   throw new TaskdError(ErrorCode.INVALID, `${what}: use admin, node, view, or VERB:NAME, such as submit:mail`);
-}
-
-/** Throws INVALID if servers of `release` would refuse a token with these rights. */
-export function checkKnownTo(release: Release, rights: readonly string[]): void {
-  const unknown = release.rules < replayRulesConsole ? rights.find((right) => right.startsWith('read:')) : undefined;
-  if (unknown !== undefined) throw invalid(upgradeIncomplete(ownRelease, `the right ${unknown}`).message);
 }
 
 function refused(message: string): TaskdError {

@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import { AskRejected, ErrorCode, TaskdClient } from '../../../src/client/client.js';
-import { floorRelease } from '../../../src/model/releases.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { task, Worker } from '../../../src/worker/worker.js';
 import { openHttpServer } from '../../support/http-server.js';
@@ -77,14 +76,4 @@ t.test('a value that no worker accepts fails its ask, and the run goes on and co
   t.has((await ask('GET', `/runs/${id}`)).body, { refusedSignals: 2 });
   await client.runs.erase(id);
   t.equal((await client.runs.get(id)).refusedSignals, undefined);
-});
-
-t.test('during an upgrade, the API refuses about, which an older shard would ignore', async (t) => {
-  const older = await openHttpServer(t, { release: floorRelease });
-  const { id } = (await older.ask('POST', '/apps/shop/runs', { body: { processor: 'p' } })).body;
-  t.match(await older.ask('POST', `/runs/${id}/signals`, { body: { name: 'add', about } }), {
-    status: 503,
-    body: { error: { message: /a signal with about needs it: upgrade all servers/ } },
-  });
-  t.same((await older.ask('GET', `/runs/${id}/timeline`)).body.inbox, []);
 });

@@ -3,7 +3,7 @@
 import { silentLogger } from '../../../src/base/logger.js';
 import { TaskdClient } from '../../../src/client/client.js';
 import { libraryRulesOf, ownRelease } from '../../../src/model/releases.js';
-import { replayRulesFloor, replayRulesLibraries } from '../../../src/model/replay-rules.js';
+import { replayRulesCentre, replayRulesLibraries, replayRulesOutcomes } from '../../../src/model/replay-rules.js';
 import { dial } from '../../../src/net/rpc/connection.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import * as methods from '../../../src/net/wire/methods.js';
@@ -93,9 +93,10 @@ t.test('a Node.js worker has the library of its hello', async (t) => {
   await worker.drain();
 });
 
-t.test('an unknown library counts as the floor, and one from the future as the newest', async (t) => {
+t.test('an unknown library counts as the oldest, and one from the future as the newest', async (t) => {
   for (const software of ['', 'taskd-node/0.1', 'taskd-node/0.4.0', 'taskd-node/0.5.9', 'curl/8.5.0', 'taskd/0.6.0'])
-    t.equal(libraryRulesOf(software), replayRulesFloor, software);
+    t.equal(libraryRulesOf(software), replayRulesCentre, software);
+  t.equal(libraryRulesOf('taskd-python/0.6.1'), replayRulesOutcomes);
   for (const software of [`taskd-go/${ownRelease.name} (linux)`, 'taskd-node/0.100.0', 'taskd-python/10.0.0'])
     t.equal(libraryRulesOf(software), ownRelease.rules, software);
 });

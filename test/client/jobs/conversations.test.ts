@@ -2,7 +2,6 @@ import { z } from 'zod';
 import { ErrorCode } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
 import type { RunConditions } from '../../../src/client/jobs/run-conditions.js';
-import { floorRelease } from '../../../src/model/releases.js';
 import { task } from '../../../src/worker/task.js';
 import { onStage } from '../../roles/scheduler/policy-world.js';
 import t from '../../support/tap.js';
@@ -53,18 +52,6 @@ t.test('a search lists the runs that wait for a signal', (t) =>
     await runs.signal(ids[0]!, 'approval');
     t.equal((await bulk.runs('a', 'cancel', { waitsForSignal: 'approval' })).ids.length, 1);
   }),
-);
-
-t.test('a cluster that is not upgraded refuses what it would ignore', (t) =>
-  onStage(
-    async ({ client: { runs } }) => {
-      const refusal = { message: /upgrade to 0\.6\.0 is not complete.*--compatible-with/ };
-      await t.rejects(runs.signal('0:1', 'approval', true, { about: 'call-1' }), refusal);
-      await t.rejects(runs.searchPage({ waitsForSignal: 'approval' }), refusal);
-      await t.rejects(runs.count({ onlyMismatched: true }), refusal);
-    },
-    { release: floorRelease },
-  ),
 );
 
 t.test('a name that no declaration lists fails its sender, also during a rolling deploy', (t) =>

@@ -1,10 +1,9 @@
 /** The versions of budgets, calendars, limits and retentions. */
 import { ErrorCode } from '../../../src/base/errors.js';
 import type { TaskdClient } from '../../../src/client/client.js';
-import { floorRelease } from '../../../src/model/releases.js';
+import { replayRulesCentre } from '../../../src/model/replay-rules.js';
 import { taskd } from '../../../src/net/wire/generated/messages.js';
 import { versionOf } from '../../../src/roles/scheduler/core/tables/log/versioned.js';
-import { openHttpServer } from '../../support/http-server.js';
 import t from '../../support/tap.js';
 import { appId, Harness } from './core/harness.js';
 import { budgetPut } from './core/owner/budgets/budget-shard.js';
@@ -127,18 +126,11 @@ t.test('a checkpoint keeps the versions, and what is older than the rules has ve
     );
     return [...budgets.map(({ version }) => version), ...[calendars.get('c'), limits, retention].map(versionOf)];
   };
-  shard.acquire('me', floorRelease.rules);
+  shard.acquire('me', replayRulesCentre);
   putAll(77);
   t.same(restoredVersions(), [1, 1, 1, 1, 1]);
   shard.acquire();
   const offsets = putAll(1);
   putAll(1);
   t.same(restoredVersions(), offsets);
-});
-
-t.test('during an upgrade, an expected version is refused instead of ignored', async (t) => {
-  const { ask } = await openHttpServer(t, { release: floorRelease });
-  const { body } = await ask('PUT', '/apps/a/limits', { body: { concurrency: 1, expectedVersion: 0 } });
-  t.match(body.error, { code: 'UNSUPPORTED_VERSION', message: /upgrade to .* is not complete/ });
-  t.equal((await ask('PUT', '/apps/a/limits', { body: { concurrency: 1 } })).status, 200);
 });

@@ -1,5 +1,3 @@
-/** What a server with the keys refuses to issue, and how it lists what an earlier release has issued. */
-import { floorRelease } from '../../../src/model/releases.js';
 import { type HttpServer, openHttpServer } from '../../support/http-server.js';
 import t from '../../support/tap.js';
 
@@ -43,11 +41,4 @@ t.test('stored tokens with such times are listed, and can be rotated and revoked
   t.match(await ask('POST', '/tokens/long/rotate', {}), { expires: last });
   await ask('DELETE', '/tokens/rotated');
   t.match((await listed())[2], { state: 'revoked' });
-});
-
-t.test('read:APP is not given while servers of 0.5.0 may have to check it', async (t) => {
-  const ask = await asAdmin(await openHttpServer(t, { isProtected: true, release: floorRelease }));
-  const message = /upgrade to 0\.6\.0 is not complete, and the right read:shop needs it/;
-  for (const path of ['/tokens', '/sign-in/links'])
-    t.match(await ask('POST', path, { name: 'ann', rights: ['work:shop', 'read:shop'] }), { error: { message } });
 });

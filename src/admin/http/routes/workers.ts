@@ -22,7 +22,7 @@ import { HttpProblem } from '../problems.js';
 import { type Route, route } from '../route.js';
 import { waitMsMax } from '../shapes.js';
 import { type ThrottleBody, throttleFields, throttleIn } from '../throttle-shapes.js';
-import { checkedDeclarations, checkUpgraded, taskDeclaration, tasksOfJobs } from '../worker-tasks.js';
+import { checkedDeclarations, taskDeclaration, tasksOfJobs } from '../worker-tasks.js';
 import { checkedDefinitions, jobsByName } from './job-sync.js';
 import { takenJson, takenRun } from './taken-run.js';
 import { workerOutputRoutes } from './worker-output.js';
@@ -250,7 +250,7 @@ export const workerRoutes: readonly Route[] = [
       silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
       warnings: z.array(z.string()).optional().describe(`About the schedules in "jobs", for the worker's log`),
     }),
-    handle: async ({ workers, client, token, path, body, userAgent: software }) => {
+    handle: async ({ workers, token, path, body, userAgent: software }) => {
       const { tags, zone, weight, defaults, tasks, jobSet: set, jobs: given = {}, ...profile } = body;
       const placement = placementOf(definedFields({ tags: tags ?? undefined, zone, weight }), profile.slots);
       const app = path['app']!;
@@ -258,7 +258,6 @@ export const workerRoutes: readonly Route[] = [
       const plain = checkedDeclarations(app, { ...implied, ...defaults, ...tasks }, profile.processors);
       const jobs = checkedDefinitions(given);
       const jobSet = set === undefined ? undefined : jobSetOf(set, jobs);
-      if (set === undefined && jobs.size > 0) checkUpgraded(await client.apps.clusterRelease());
       // A worker of an older library must have the same declarations with a set as without one.
       const declaresSchedules = set === undefined || libraryRulesOf(software ?? '') >= replayRulesDefaults;
       const declarations = declaresSchedules ? withSchedules(plain, jobs) : plain;

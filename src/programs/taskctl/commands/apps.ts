@@ -165,7 +165,7 @@ Examples:
         const change = changedOptions(flags, names);
         const read = () => client.apps.limits(app);
         if (Object.keys(change).length > 0 || flags.ifVersion !== undefined) {
-          await changeStored(client, flags, read, (before, check) =>
+          await changeStored(flags, read, (before, check) =>
             client.apps.setLimits(app, withoutNull({ ...before, ...change, ...check })),
           );
         }

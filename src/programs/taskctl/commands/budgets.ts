@@ -75,7 +75,7 @@ Examples:
         const { client } = session;
         const app = await appName(client, typed);
         const read = (): Promise<Budget> => client.budgets.get(app, name, value);
-        await changeStored(client, flags, read, (before, check) => {
+        await changeStored(flags, read, (before, check) => {
           const kept: Partial<Budget> = (flags.for === undefined ? before : before?.own) ?? {};
           const { rate = null, concurrency = null, per = null } = kept;
           const limits = withoutNull({ rate, concurrency, per, ...change });

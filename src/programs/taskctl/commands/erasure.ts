@@ -143,7 +143,7 @@ Examples:
         const read = () => client.apps.retention(app);
         if ((flags.succeeded ?? flags.failed ?? flags.ifVersion) !== undefined) {
           let isConfirmed = flags.yes === true;
-          await changeStored(client, flags, read, async (before, check) => {
+          await changeStored(flags, read, async (before, check) => {
             const count = isConfirmed || before === undefined ? 0 : await countExpiring(session, app, flags);
             const effect = `${countedRuns(count)} of ${app} would expire now`;
             isConfirmed = count === 0 || (await confirmErasure(session, effect));

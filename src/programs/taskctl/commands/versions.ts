@@ -1,11 +1,9 @@
 /** Keeps a command from overwriting a change that another program makes at the same time. */
 
 import { Option } from 'commander';
-import type { ControlClient } from '../../../admin/operations/control-client.js';
 import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { needing } from '../../../link/needed-right.js';
 import type { VersionCheck } from '../../../model/expected-version.js';
-import { ownRelease } from '../../../model/releases.js';
 import { parseCount } from '../../../text/quantities.js';
 
 export interface VersionFlags {
@@ -24,7 +22,6 @@ export function ifVersionFlag(help: string): Option {
  * `check` on. Without --if-version, it is called again if another change has come in between.
  */
 export async function changeStored<T extends { readonly version: number }>(
-  client: ControlClient,
   { ifVersion }: VersionFlags,
   read: () => Promise<T>,
   write: (before: T | undefined, check: VersionCheck) => Promise<void>,
@@ -36,7 +33,6 @@ export async function changeStored<T extends { readonly version: number }>(
     });
   let before = await find();
   if (ifVersion !== undefined) return write(before, { expectedVersion: ifVersion });
-  if ((await client.apps.clusterRelease()) !== ownRelease) return write(before, {});
   for (let tries = 1; ; tries++) {
     const expectedVersion = before?.version ?? 0;
     try {

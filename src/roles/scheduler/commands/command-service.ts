@@ -7,9 +7,6 @@
 import { digestOf } from '../../../base/digest.js';
 import { ErrorCode, invalid, TaskdError } from '../../../base/errors.js';
 import type { Reason } from '../../../base/reason.js';
-import { upgradeIncomplete } from '../../../link/rules-wait.js';
-import { ownRelease } from '../../../model/releases.js';
-import { replayRulesConversations } from '../../../model/replay-rules.js';
 import { formatRunId, parseRunId } from '../../../model/run-id.js';
 import type { TypedRecord } from '../../../model/state-growth.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
@@ -98,8 +95,6 @@ export class CommandService {
         BatchClass.CLIENT,
       );
     }
-    if (request.signal?.about && driver.core.rules < replayRulesConversations)
-      throw upgradeIncomplete(ownRelease, 'a signal with about');
     checkRequestId(requestId);
     // This append may pass no broker's admission.
     this.checkRoom(driver, [record]);

@@ -1,4 +1,3 @@
-import { replayRulesDefaults } from '../../../model/replay-rules.js';
 import type { TypedRecord } from '../../../model/state-growth.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { noBytes, tryDecode } from './formats/hot-records.js';
@@ -113,7 +112,7 @@ export class ShardMemory {
 
   /** True if a RunsForgotten would drop the receipts of signals. Time alone drops none. */
   hasExpiredReceipts(wallMs: number): boolean {
-    return this.#state.rules >= replayRulesDefaults && this.#state.receipts.hasDue(wallMs);
+    return this.#state.receipts.hasDue(wallMs);
   }
 
   /** Of the runs that ended before the offset `endedBefore`, half ended before the result. 0 if they are few. */

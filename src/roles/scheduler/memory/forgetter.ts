@@ -1,5 +1,4 @@
 import { equalCap } from '../../../base/equal-cap.js';
-import { replayRulesDefaults } from '../../../model/replay-rules.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
 import { aligned, type Clock, type Timer } from '../../../runtime/clock.js';
 import { BatchClass } from '../../../storage/batch/header.js';
@@ -57,7 +56,7 @@ export class Forgetter {
     if (this.#history?.hasAllEvictedRuns(driver) === false) return;
     const historyEnd = this.#history?.writtenBefore(driver) ?? Number.POSITIVE_INFINITY;
     const before = core.memory.olderHalf(Math.min(this.#ends[shard]!, historyEnd));
-    const shrinksAudit = core.rules >= replayRulesDefaults && Math.max(...core.audit.topicBytes()) > auditCap;
+    const shrinksAudit = Math.max(...core.audit.topicBytes()) > auditCap;
     if (before === 0 && !shrinksAudit && !core.memory.hasExpiredReceipts(this.#clock.wallMs())) return;
     const auditBytes = shrinksAudit ? auditCap : null;
     const value = taskd.RunsForgotten.encode({ epoch: core.epoch, before, auditBytes }).finish();

@@ -1,5 +1,6 @@
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
-import { ownRelease } from '../../../model/releases.js';
+import { releaseFor } from '../../../model/releases.js';
+import { replayRulesLibraries } from '../../../model/replay-rules.js';
 import { needsTypes } from '../../../model/values/detached.js';
 import type { ServerCall } from '../../../net/rpc/service.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
@@ -130,7 +131,10 @@ export class StepReader {
     ) {
       driver.sessions.requireTypes(worker, run);
       const problem = "the run has got a value that this worker's library would misread";
-      throw new TaskdError(ErrorCode.CONFLICT, `${problem}: upgrade the worker to ${ownRelease.name}`);
+      throw new TaskdError(
+        ErrorCode.CONFLICT,
+        `${problem}: upgrade the worker to ${releaseFor(replayRulesLibraries).name} or later`,
+      );
     }
     return { ...head, ...dispatched, inbox, attempts, entries };
   }

@@ -5,7 +5,7 @@
 import { named } from '../../../../model/marks.js';
 import { replayRulesCancels } from '../../../../model/replay-rules.js';
 import type { ReadonlyJournal } from '../tables/journals/journal.js';
-import { outlastsCancel } from '../tables/relations/compensations.js';
+import { goesOnAfterCancel } from '../tables/relations/compensations.js';
 
 /** Returns a sentence that names them, or ''. child-work.ts names the open calls. */
 export function cutOffSteps(journal: ReadonlyJournal, rules: number): string {
@@ -17,7 +17,7 @@ export function cutOffSteps(journal: ReadonlyJournal, rules: number): string {
 
 export function unfinishedSteps(journal: ReadonlyJournal, rules: number): { readonly name: string }[] {
   if (journal.marks === undefined) return [];
-  const waits = [...(journal.waits?.values() ?? [])].filter((wait) => outlastsCancel(wait, rules));
+  const waits = [...(journal.waits?.values() ?? [])].filter((wait) => goesOnAfterCancel(wait, rules));
   return [...stepsAwaitingRetry(journal), ...waits];
 }
 

@@ -1,8 +1,7 @@
 /** A run's way to a worker. These holds only explain it: dispatcher.ts asks for the worker. */
 
 import type { OwnReason } from '../../../../../base/reason-sentences.js';
-import { releaseFor } from '../../../../../model/releases.js';
-import { replayRulesFloor } from '../../../../../model/replay-rules.js';
+import { oldestLibrary, releaseFor } from '../../../../../model/releases.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { isSuspect, type ReadyQueue } from '../../tables/apps/ready-queue.js';
 import { meets } from '../../tables/apps/requirements.js';
@@ -112,7 +111,7 @@ function requirementReason(sessions: Owner['sessions'], queue: ReadyQueue): OwnR
   const hasLibrary = ({ info, isCurrent, isDraining }: Session): boolean =>
     isCurrent && !isDraining && meets(info, { libraryRules }) && offers(info, queue);
   // A worker with the library may still lack steps or marks.
-  if (libraryRules > replayRulesFloor && (steps === undefined || ![...sessions.attached()].some(hasLibrary)))
+  if (libraryRules > oldestLibrary.rules && (steps === undefined || ![...sessions.attached()].some(hasLibrary)))
     return { code: 'noLibraryWorker', needs, release: releaseFor(libraryRules).name };
   return steps === undefined ? undefined : { code: 'noStepsWorker', needs };
 }

@@ -5,7 +5,7 @@ import { dialectNames, mergedMax } from '../../../../../model/job.js';
 import { priorityMax } from '../../../../../model/job-definition.js';
 import { newNameProblem } from '../../../../../model/name-rules.js';
 import { aboutProblem, jobPolicyProblem, runPolicyProblem } from '../../../../../model/policy-rules.js';
-import { floorRelease, ownRelease } from '../../../../../model/releases.js';
+import { oldestLibrary, releaseFor } from '../../../../../model/releases.js';
 import { replayRulesLibraries, replayRulesStopping } from '../../../../../model/replay-rules.js';
 import { areOfCodec } from '../../../../../model/values/detached.js';
 import { splitPayload } from '../../../../../model/values/trailer.js';
@@ -253,21 +253,20 @@ export class JobPlanner {
     if (put.isPausedCopied && put.paused !== job.paused)
       return refuse(ErrorCode.CONFLICT, 'the job was paused or resumed in the meantime: read it again');
     // An update reads the job and puts it again, so its client drops the settings that it doesn't know.
-    const isTooOld = put.knowsRules > 0 && put.knowsRules < floorRelease.rules;
-    if (isTooOld && put.expectedVersion && this.#state.rules > floorRelease.rules)
+    if (put.knowsRules > 0 && put.knowsRules < oldestLibrary.rules && put.expectedVersion)
       return refuse(
         ErrorCode.INVALID,
-        `this client is older than ${floorRelease.name}, and could drop settings: upgrade it`,
+        `this client is older than ${oldestLibrary.name}, and could drop settings: upgrade it`,
       );
     if (dropsAllowFailures(job, put))
       return refuse(
         ErrorCode.INVALID,
-        `this client is older than ${ownRelease.name}, and would remove the job's allowFailures: upgrade it`,
+        `this client is older than ${releaseFor(replayRulesStopping).name}, and would remove the job's allowFailures: upgrade it`,
       );
     if (dropsCodecTrailer(job, put))
       return refuse(
         ErrorCode.INVALID,
-        `this client is older than ${ownRelease.name}, and would change the job's large arguments: upgrade it`,
+        `this client is older than ${releaseFor(replayRulesLibraries).name}, and would change the job's large arguments: upgrade it`,
       );
     const problem =
       putProblem(put) ||

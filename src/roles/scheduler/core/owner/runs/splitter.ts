@@ -1,5 +1,4 @@
 import { itemsWaitMs } from '../../../../../model/policy-rules.js';
-import { replayRulesDefaults } from '../../../../../model/replay-rules.js';
 import { levelFor, MemoryLevel } from '../../../../../model/state-growth.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { type FixedState, lackedBits } from '../../derived/fixed-settings.js';
@@ -78,8 +77,7 @@ export class Splitter {
           else decisions.addOnRun(row, RecordType.RUN_PART, value);
           if (left === 0) break;
         }
-      } else if (isDue && group?.awaitsOnlyItems && this.#state.rules >= replayRulesDefaults)
-        this.#awaitItems(row, group, monoMs);
+      } else if (isDue && group?.awaitsOnlyItems) this.#awaitItems(row, group, monoMs);
       else relations.undecided.delete(row);
     }
     this.#orphans.decide(monoMs);

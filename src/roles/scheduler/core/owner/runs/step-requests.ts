@@ -39,7 +39,7 @@ export function checkSteps(
     return { records, refusal: { code: ErrorCode.INVALID, message } };
   }
   const usage = usageOf(journal);
-  const knowsTypes = Math.min(libraryRules, state.rules) >= replayRulesLibraries || null;
+  const knowsTypes = libraryRules >= replayRulesLibraries || null;
   const lastWait = first + lease.steps.findLastIndex(isEvent);
   for (let sequence = next; sequence < first + lease.steps.length; sequence++) {
     const step = lease.steps[sequence - first] as taskd.Step;

@@ -11,7 +11,6 @@
 
 import { NumberList } from '../../../../../base/number-list.js';
 import type { Sliced } from '../../../../../base/sliced.js';
-import { replayRulesOutcomes } from '../../../../../model/replay-rules.js';
 import { Bit } from '../../../../../model/setting-origins.js';
 import { MemoryLevel } from '../../../../../model/state-growth.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
@@ -155,11 +154,10 @@ export class Preparations {
   }
 
   #findUnplaced(): void {
-    const { runs, rules } = this.#state;
+    const { runs } = this.#state;
     const { decisions } = this.#owner;
     this.unplaced.clear();
     this.#written = this.#written.filter(({ run }) => runs.find(run) !== 0 && decisions.isPending(runs.find(run)));
-    if (rules < replayRulesOutcomes) return;
     const note = (run: number, task: TaskEntry): void => {
       if (run < (this.unplaced.get(task.appId)?.run ?? Number.POSITIVE_INFINITY))
         this.unplaced.set(task.appId, { run, task });

@@ -9,7 +9,6 @@
  */
 
 import { notReady, TaskdError } from '../../../../../base/errors.js';
-import { replayRulesDefaults } from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { Tables } from '../../tables/shard-state.js';
 import { absenceMs } from '../../tables/tasks/ranks.js';
@@ -68,8 +67,7 @@ export class TaskSchedules {
 
   /** Call this when the declarations, the workers or the jobs with these names have changed. */
   review(appId: number, names: Iterable<string>): void {
-    const { tasks, jobs, rules } = this.#state;
-    if (rules < replayRulesDefaults) return;
+    const { tasks, jobs } = this.#state;
     for (const name of names) {
       this.#refusals.get(appId)?.delete(name);
       if (tasks.find(appId, name)?.current?.job == null && !jobs.find(appId, name)?.isDeclared) continue;

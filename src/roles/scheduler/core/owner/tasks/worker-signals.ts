@@ -1,8 +1,3 @@
-/**
- * During a deploy, workers with different declarations of a task are connected. Replay decides about signals, and knows no
- * workers, so the owner stores what these declarations take together. See `WorkerSignals` in tasks.proto.
- */
-import { replayRulesConversations } from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { Tables } from '../../tables/shard-state.js';
 import { absenceMs } from '../../tables/tasks/ranks.js';
@@ -61,7 +56,6 @@ export class WorkerSignals {
   /** Call this before the elections, so that the names of the former declaration are never refused in between. */
   decide(): void {
     for (let appId: number | undefined; (appId = this.#timers.takeDue()) !== undefined;) this.review(appId);
-    if (this.#state.rules < replayRulesConversations) this.#changed.clear();
     for (const appId of this.#changed) {
       for (const task of this.#state.tasks.ofApp(appId).values()) {
         if (this.#owner.decisions.room === 0) return;

@@ -28,7 +28,7 @@ import { SmallMap } from '../../containers/small-map.js';
 import { argumentsMark } from '../../derived/journal-view.js';
 import type { Entry, Journal, Signal, Wait } from '../../tables/journals/journal.js';
 import { opensWait, stepRefusal, usageOf } from '../../tables/journals/step-rules.js';
-import { outlastsCancel } from '../../tables/relations/compensations.js';
+import { goesOnAfterCancel } from '../../tables/relations/compensations.js';
 import { stopsMax } from '../../tables/runs/retry-policy.js';
 import type { Tables } from '../../tables/shard-state.js';
 import type { RunWaiting } from '../waiting/run-waiting.js';
@@ -266,7 +266,7 @@ export class StepMachine {
    */
   #getsCancel(row: number, wait: Readonly<Wait>): boolean {
     const { runs, rules } = this.#state;
-    return runs.compensates(row) && rules >= replayRulesTogether && !outlastsCancel(wait, rules);
+    return runs.compensates(row) && rules >= replayRulesTogether && !goesOnAfterCancel(wait, rules);
   }
 
   /** RunWoken. It may come before the report of the suspension, or during a later lease that lacks its `busyMs`. */

@@ -8,7 +8,7 @@
  * is ready already. A journal keeps its required library through a replay of the run, and a restart clears it.
  */
 
-import { replayRulesFloor } from '../../../../../model/replay-rules.js';
+import { oldestLibrary } from '../../../../../model/releases.js';
 import type { Journals } from '../journals/journals.js';
 
 /** Checkpoints have these fields as JSON. */
@@ -50,6 +50,6 @@ export function meets(worker: Abilities, { steps, marks, libraryRules = 0 }: Req
   return (
     (steps === undefined || worker.takesSteps === true) &&
     (marks === undefined || worker.takesMarks === true) &&
-    (worker.libraryRules ?? replayRulesFloor) >= libraryRules
+    (worker.libraryRules ?? oldestLibrary.rules) >= libraryRules
   );
 }

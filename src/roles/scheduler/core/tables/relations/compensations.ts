@@ -10,7 +10,7 @@ import { type RunTable, Trait } from '../runs/run-table.js';
 const { StepKind } = taskd;
 
 /** True for a sleep or a wait for a signal that goes on after a cancel, as in any other run. */
-export function outlastsCancel({ kind, isUncancellable }: Readonly<Wait>, rules: number): boolean {
+export function goesOnAfterCancel({ kind, isUncancellable }: Readonly<Wait>, rules: number): boolean {
   if (!isUncancellable || rules < replayRulesCancels) return false;
   return kind === StepKind.STEP_KIND_SLEEP || kind === StepKind.STEP_KIND_WAIT;
 }
@@ -68,7 +68,7 @@ export class Compensations {
   suspended(row: number): void {
     const { journals, rules } = this.#state;
     const journal = journals.ensure(row);
-    journal.isLimitStopped = [...(journal.waits?.values() ?? [])].some((wait) => outlastsCancel(wait, rules));
+    journal.isLimitStopped = [...(journal.waits?.values() ?? [])].some((wait) => goesOnAfterCancel(wait, rules));
   }
 
   /** The run keeps its trait, so that the replay of a dead letter goes on compensating. */

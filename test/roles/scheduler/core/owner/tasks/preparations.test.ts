@@ -1,4 +1,8 @@
-import { replayRulesConsole, replayRulesDefaults, replayRulesFloor } from '../../../../../../src/model/replay-rules.js';
+import {
+  replayRulesCentre,
+  replayRulesConsole,
+  replayRulesDefaults,
+} from '../../../../../../src/model/replay-rules.js';
 import { Bit } from '../../../../../../src/model/setting-origins.js';
 import { taskd } from '../../../../../../src/net/wire/generated/messages.js';
 import { BatchClass } from '../../../../../../src/storage/batch/header.js';
@@ -354,7 +358,7 @@ t.test('only a library that can compute an idempotency key is asked for it', (t)
   const shard = DeclaredShard.owned();
   const keyed = { computed: ['idempotencyKey'], idempotencyMs: 60_000 };
   const twice = () => [1, 2].map(() => shard.submit('x', { followsTask: true }));
-  shard.start(keyed, { libraryRules: replayRulesFloor });
+  shard.start(keyed, { libraryRules: replayRulesCentre });
   t.same([twice()], shard.rounds());
   const able = shard.start(keyed, { libraryRules: replayRulesDefaults });
   const [first, second] = twice();

@@ -1,5 +1,5 @@
 /** The records of older libraries, which don't know working days or newer settings. */
-import { replayRulesCentre, replayRulesFloor, replayRulesNewest } from '../../../../../../src/model/replay-rules.js';
+import { replayRulesCentre, replayRulesNewest } from '../../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../../src/net/wire/generated/messages.js';
 import t from '../../../../../support/tap.js';
 import { appId, encode, Harness } from '../../harness.js';
@@ -33,9 +33,9 @@ t.test('an update by a library before the floor is refused, because it would dro
   const cron = { cron: 'every 1000', dialect: taskd.CronDialect.CRON_DIALECT_CRON };
   h.client(encode.put({ ...cron, jobPolicy: { onlyWorkdays: true } }));
   const { version } = h.core.views.job(appId, 'j')!;
-  h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesFloor - 1 }));
+  h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesCentre - 1 }));
   t.match(h.core.views.job(appId, 'j'), { version, refusal: /older than 0.5.0/ });
-  h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesFloor }));
+  h.client(encode.put({ ...cron, expectedVersion: version, knowsRules: replayRulesCentre }));
   t.not(h.core.views.job(appId, 'j')!.version, version);
 });
 
@@ -44,8 +44,8 @@ t.test('an update by a library that would drop allowFailures is refused, but its
   const policy = { parts: 2, summary: 'sum' };
   h.client(encode.put({ policy: { ...policy, allowFailures: true } }));
   const { version } = h.core.views.job(appId, 'j')!;
-  h.client(encode.put({ policy, expectedVersion: version, knowsRules: replayRulesFloor }));
+  h.client(encode.put({ policy, expectedVersion: version, knowsRules: replayRulesCentre }));
   t.match(h.core.views.job(appId, 'j'), { version, refusal: /would remove the job's allowFailures/ });
-  h.client(encode.put({ policy, knowsRules: replayRulesFloor }));
+  h.client(encode.put({ policy, knowsRules: replayRulesCentre }));
   t.not(h.core.views.job(appId, 'j')!.version, version);
 });

@@ -1,4 +1,4 @@
-import { replayRulesFloor } from '../../../../../../src/model/replay-rules.js';
+import { replayRulesCentre } from '../../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../../src/roles/scheduler/core/owner/decisions/effects.js';
 import t from '../../../../../support/tap.js';
@@ -43,7 +43,7 @@ class Shard extends UndoingShard {
 const notUndone = (name: string) => `the child of "${name}" is not undone: give the call an undo, or keep: true`;
 
 t.test('a second cancel skipped the catch of a flow only under the earlier rules', async (t) => {
-  for (const rules of [undefined, replayRulesFloor]) {
+  for (const rules of [undefined, replayRulesCentre]) {
     const h = new Shard({}, rules);
     const first = h.start();
     h.rest(first);
@@ -77,7 +77,7 @@ t.test('a cancel that a restart has overtaken reaches the code', async (t) => {
 });
 
 t.test('a flow that was under way at the upgrade keeps its rules, also in a replay, until it restarts', async (t) => {
-  const h = new Shard({}, replayRulesFloor);
+  const h = new Shard({}, replayRulesCentre);
   const [waits, dies, restarts] = [h.start(), h.start(), h.start()];
   for (const each of [waits, restarts]) h.rest(each);
   h.step(dies, 'charge');

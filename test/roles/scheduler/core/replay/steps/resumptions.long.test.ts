@@ -1,6 +1,6 @@
 import {
+  replayRulesCentre,
   replayRulesDeclarations,
-  replayRulesFloor,
   replayRulesOutcomes,
   replayRulesResumptions,
 } from '../../../../../../src/model/replay-rules.js';
@@ -173,7 +173,7 @@ for (const isSuspended of [true, false]) {
   t.test(
     `a ${isSuspended ? 'suspended' : 'running'} caller under earlier rules undoes only after its grandchild's step`,
     async (t) => {
-      const h = new TwinShard({}, replayRulesFloor);
+      const h = new TwinShard({}, replayRulesCentre);
       const parent = h.start({ policy: { key: 'k', concurrency: 1 } });
       h.wait(parent, 'go');
       h.call(parent, 'child');

@@ -1,4 +1,4 @@
-import { replayRulesFloor, replayRulesMailbox } from '../../../../../../src/model/replay-rules.js';
+import { replayRulesCentre, replayRulesMailbox } from '../../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../../src/model/steps.js';
 import { taskd } from '../../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../../src/roles/scheduler/core/owner/decisions/effects.js';
@@ -175,7 +175,7 @@ t.test('only force skips declared undoing, and the run says so', async (t) => {
 t.test(
   'under earlier rules, a second cancel without marks skips the compensation, unless it has force: false',
   async (t) => {
-    const h = new Shard({}, replayRulesFloor);
+    const h = new Shard({}, replayRulesCentre);
     const policy = { key: 'k', overlap: taskd.Overlap.OVERLAP_CANCEL_PREVIOUS };
     const lease = h.start({ policy });
     h.rest(lease);
@@ -415,7 +415,7 @@ t.test('a call is unknown if some parts of its child have failed', async (t) => 
 });
 
 t.test('under earlier rules, a caller without marks waits only until the parts of its child stop', async (t) => {
-  const h = new Shard({}, replayRulesFloor);
+  const h = new Shard({}, replayRulesCentre);
   const caller = h.start();
   h.call(caller, 'seats', { child: { appId, processor: 'p', policy: { parts: 2 } } });
   const [resting, working] = h.take('dispatch');
@@ -439,7 +439,7 @@ for (const how of ['fails for good', 'is cancelled before its retry']) {
 }
 
 t.test('the replay of a compensation remembers that no client has cancelled it', async (t) => {
-  const h = new Shard({}, replayRulesFloor);
+  const h = new Shard({}, replayRulesCentre);
   const first = h.start(limited);
   h.step(first, 'book');
   h.rest(first);

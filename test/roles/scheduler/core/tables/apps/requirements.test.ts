@@ -1,10 +1,10 @@
-import { replayRulesFloor, replayRulesLibraries } from '../../../../../../src/model/replay-rules.js';
+import { replayRulesCentre, replayRulesLibraries } from '../../../../../../src/model/replay-rules.js';
 import t from '../../../../../support/tap.js';
 import { encode, Outcome } from '../../harness.js';
 import { result, StepShard, sleep } from '../../replay/steps/step-shard.js';
 
 const newer = { libraryRules: replayRulesLibraries };
-const older = { libraryRules: replayRulesFloor };
+const older = { libraryRules: replayRulesCentre };
 const noLibrary = { code: 'noLibraryWorker', release: '0.6.0', needs: { processor: 'p' } };
 
 /** A run that has stored a step with `libraryRules`. Its worker takes no more runs. */
@@ -76,7 +76,7 @@ t.test("a number above the shard's rules counts as those", async (t) => {
 });
 
 t.test('the rules of 0.5.0 ignore the number, as its schedulers do', async (t) => {
-  const { shard, run, lease } = withStep(replayRulesLibraries, StepShard.owned(replayRulesFloor));
+  const { shard, run, lease } = withStep(replayRulesLibraries, StepShard.owned(replayRulesCentre));
   const sessionId = shard.worker('old', older);
   shard.suspend(lease, [sleep('s', 10)]);
   shard.pass(10);
@@ -86,7 +86,7 @@ t.test('the rules of 0.5.0 ignore the number, as its schedulers do', async (t) =
 t.test('a checkpoint keeps which steps are from a library without types', async (t) => {
   for (const [rules, untyped] of [
     [replayRulesLibraries, undefined],
-    [replayRulesFloor, 'all'],
+    [replayRulesCentre, 'all'],
   ] as const) {
     const { shard, run, lease } = withStep(0, StepShard.owned(rules));
     shard.suspend(lease, [sleep('s', 1_000)]);

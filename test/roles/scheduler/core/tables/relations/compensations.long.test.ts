@@ -1,4 +1,4 @@
-import { replayRulesFloor } from '../../../../../../src/model/replay-rules.js';
+import { replayRulesCentre } from '../../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../../src/model/steps.js';
 import { taskd } from '../../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../../src/roles/scheduler/core/owner/decisions/effects.js';
@@ -215,7 +215,7 @@ t.test('the time limit spares a paused run, and gives it time after the resume',
 });
 
 t.test('the time limit stops an attempt that executes, and the error of a child names its own limit', (t) => {
-  const h = new TwinShard({}, replayRulesFloor);
+  const h = new TwinShard({}, replayRulesCentre);
   const parent = h.start();
   h.call(parent, 'child');
   const child = h.dispatch();
@@ -275,7 +275,7 @@ t.test('an app whose runs may compensate is deleted only with force, and then th
 t.test(
   "under earlier rules, a cancelled run's children compensate too, and its second cancel is none for them",
   (t) => {
-    const h = new TwinShard({}, replayRulesFloor);
+    const h = new TwinShard({}, replayRulesCentre);
     const parent = h.start();
     h.call(parent, 'early');
     const child = h.dispatch();

@@ -1,4 +1,4 @@
-import { replayRulesBudgets, replayRulesFloor } from '../../../../../../src/model/replay-rules.js';
+import { replayRulesBudgets, replayRulesCentre } from '../../../../../../src/model/replay-rules.js';
 import { compensationMsMax } from '../../../../../../src/model/steps.js';
 import { taskd } from '../../../../../../src/net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../../../../../src/roles/scheduler/core/owner/decisions/effects.js';
@@ -113,7 +113,7 @@ for (const [place, [earlier, later]] of Object.entries(places)) {
   for (const [ending, end] of Object.entries(endings)) {
     t.test(`${place}: a new run waits for the child of one that ${ending}`, async (t) => {
       // Under later rules, a cancelled caller doesn't end before its child.
-      const h = new Shard({}, ending.includes('cancelled') ? replayRulesFloor : undefined);
+      const h = new Shard({}, ending.includes('cancelled') ? replayRulesCentre : undefined);
       if (place === 'job') h.client(encode.put({}));
       const first = h.client(earlier);
       h.pass(1, [h.session]);
@@ -195,7 +195,7 @@ t.test('a dead letter frees its key, and its purge holds back a run that has not
 
 for (const whom of ['first', 'child'] as const) {
   t.test(`a forced cancel of the ${whom} run ends the wait`, async (t) => {
-    const { h, next, ...runs } = line(replayRulesFloor);
+    const { h, next, ...runs } = line(replayRulesCentre);
     h.cancel(runs.first);
     if (whom === 'child') h.finish(runs.first);
     t.notOk(h.lease(next));
