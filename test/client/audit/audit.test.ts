@@ -22,8 +22,11 @@ const tokens = [
   { id: 't2', name: 'web', changes: [{ timeMs: 50, who: 'Joanna' }] },
 ];
 
+const noGroupChanges = { 'groups.audit': () => ({}) };
+
 function withTokens(answer: object, credentials?: object): ScriptedClient {
   const client = new ScriptedClient({
+    ...noGroupChanges,
     readAudit: () => ({ hasTokens: true, ...answer }),
     'security.listTokens@1': () => ({ tokens }),
   });
@@ -32,7 +35,7 @@ function withTokens(answer: object, credentials?: object): ScriptedClient {
 }
 
 t.test('the scheduler gets each condition, and the earlier of untilMs and before', async (t) => {
-  const client = new ScriptedClient({ readAudit: () => ({}) });
+  const client = new ScriptedClient({ ...noGroupChanges, readAudit: () => ({}) });
   const texts = { app: 'shop', kind: 'job', name: 'nightly', run: '3:4', who: 'ann' } as const;
   const rows: [AuditFilter, object][] = [
     [{}, { app: '', kind: '', name: '', run: '', who: '', sinceMs: 0, before: null, countMax: 50 }],
