@@ -21,7 +21,7 @@ import { Flag, Trait } from '../../tables/runs/run-table.js';
 import { StopFact } from '../../tables/runs/stop-facts.js';
 import type { ShardState } from '../../tables/shard-state.js';
 import type { Children } from '../steps/children.js';
-import { setAside } from '../steps/refused-signal.js';
+import { dropRefusedSignal } from '../steps/refused-signal.js';
 import type { StepMachine } from '../steps/step-machine.js';
 import { errorsIn, needsUndoing } from '../steps/undoing.js';
 import type { UnreadSignals } from '../steps/unread-signals.js';
@@ -193,7 +193,7 @@ export class AttemptEnds {
     const { runs, journals, hasResumptions, rules } = this.#state;
     const { knownEntries, isReady, awaitedStep } = report;
     const journal = journals.ensure(row);
-    // Code that doesn't fit has not got the outcomes that it has read.
+    // After a mismatch, the worker has read the outcomes, but has not given them to the code.
     if (hasResumptions && mismatch === undefined) journal.saw(knownEntries);
     const hasWork = hasResumptions && (isReady || journal.isWoken);
     const isIdle = knownEntries === journal.length && !hasWork;
@@ -226,13 +226,13 @@ export class AttemptEnds {
     }
   }
 
-  /** The execution has stopped before a signal. That counts as no suspension: the owner limits how often this is repeated. */
+  /** The worker has refused a signal, and stopped the execution. This is no idle suspension: the owner limits the repeats. */
   #refuseSignal(row: number, refused: taskd.RefusedSignal, offset: number, appendMs: number): void {
     this.#state.journals.ensure(row).isResumed = true;
     this.#steps.attemptRests(row);
     this.#leases.end(row);
     this.#leases.forgetTimeout(row);
-    if (refused.isFinal) setAside(this.#state, this.#steps, row, refused, { offset, appendMs });
+    if (refused.isFinal) dropRefusedSignal(this.#state, this.#steps, row, refused, { offset, appendMs });
     this.#waiting.startSoon(row, appendMs);
   }
 
@@ -383,7 +383,7 @@ export class AttemptEnds {
     const { runs, journals, skipsTime } = this.#state;
     const failures = ++journals.ensure(row).undoing!.failures;
     this.#leases.forgetTimeout(row);
-    // A caller would take this record for the success of its child.
+    // A report of success must not become the run's cause, because a caller would read it as its child's result.
     const isSuccess = report?.outcome === Outcome.OUTCOME_SUCCEEDED;
     if (!isSuccess) runs.cause.set(row, offset);
     if (!isSuccess && (report?.nonRetryable || failures >= attemptsDefault))

@@ -55,7 +55,7 @@ export function settleWork(
   return { outcome: isUnknown ? 'unknown' : 'failed', hasUndos: leavesUndos };
 }
 
-/** Call this when a part has ended. Its parent answers for it, as a caller does for its child. */
+/** Call this when a part has ended. If its undoing is incomplete, so is that of its parent. */
 export function notePartEnd(state: Tables<'runs' | 'stopFacts' | 'rules'>, part: number, parent: number): void {
   const { runs, stopFacts } = state;
   if (!stopFacts.has(part, StopFact.UNDO_INCOMPLETE) || parent === 0 || !runs.isLive(parent)) return;
@@ -86,7 +86,7 @@ function settleUndoing(
   const { marks, undoing } = journal;
   if (undoing?.endsAttempt) runs.attempts.set(row, runs.attempts.get(row) + 1);
   if (undoing !== undefined && hasCompensated && !marks?.hasWork) stopFacts.add(row, StopFact.UNDONE);
-  // After a failure, the code has had an execution in which its `catch` could begin any step.
+  // After a failure, a refused step is no refund: the `catch` has already had an execution in which any step could begin.
   const mayBeRefund = marks === undefined || (state.rules >= replayRulesOutcomes && stop.cause !== 'failure');
   const refused =
     refusedStep &&

@@ -76,7 +76,7 @@ export class RelatedRuns {
     if (!isJoined || relations.awaitsReplay(runs, parent)) relations.undecided.add(parent);
   }
 
-  /** Schedulers differ in which ended parents they remember, so this asks only one that can still run. */
+  /** Reads the parent only if it can still run, because schedulers differ in which ended parents they remember. */
   #mayDoWithoutParts({ isProvisional }: PartGroup, parent: number): boolean {
     const state = this.#state;
     if (isProvisional || state.rules < replayRulesStopping) return true;

@@ -168,7 +168,7 @@ export class RunEnds {
     return true;
   }
 
-  /** A dead letter will never be replayed, so its children work for nobody. */
+  /** Call this for a dead letter that will never be replayed. Cancels its children, whose results are no longer needed. */
   #drop(dead: number, offset: number, appendMs: number): void {
     this.#state.deadLetters.unlink(dead);
     this.#children.cancelOpen(this.#state.journals.of(dead), offset, appendMs);

@@ -13,7 +13,7 @@ export class RunEviction {
     this.#state = state;
   }
 
-  /** Caches the arguments and result of a run that is about to succeed, to spare the history writer a read. */
+  /** Caches the arguments and result of a run that is about to succeed, so that the history writer needn't read them. */
   cachePayloads(row: number, record: StoredRecord, report: ReportFields): void {
     const { runs, ended, arguments: cache } = this.#state;
     const position = runs.arguments.get(row);

@@ -63,7 +63,7 @@ const { RunState, Outcome } = taskd;
 
 type LeftOff = taskd.LeftOff.$Properties;
 
-/** Puts the parts of a run's life together, and applies the records that only choose among them. */
+/** Creates the state machines of a run, and passes reports, refusals and expiries to the right one. */
 export class RunMachine {
   readonly #state: ShardState;
   readonly waiting: RunWaiting;
@@ -165,7 +165,7 @@ export class RunMachine {
 
   /**
    * The lease of this attempt has ended already, and the run waits for its next try. A late success still counts, but a
-   * late failure doesn't. Nor does anything after a suspension, which was this lease's report.
+   * late failure doesn't. If the lease has reported a suspension, no second report counts.
    */
   #reportedLate(row: number, offset: number, appendMs: number): boolean {
     if (this.#actionFor(row, false) !== 'succeed' || this.#state.journals.isResumed(row)) return false;

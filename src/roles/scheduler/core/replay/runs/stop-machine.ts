@@ -188,7 +188,7 @@ export class StopMachine {
     if (cause !== undefined) runs.cause.set(row, offset);
   }
 
-  /** The run waits for neither its steps nor its next try any longer. It keeps its place behind other runs. */
+  /** Ends the run's wait for its steps or its next try. If it is queued behind other runs, it keeps its place there. */
   #compensateWaiting(row: number, stop: RunStop, offset: number, appendMs: number, cause?: UndoCause): void {
     const { runs, journals } = this.#state;
     this.#beginCompensating(row, stop, offset, cause);
@@ -207,7 +207,10 @@ export class StopMachine {
     if (runs.isWaiting(row)) this.#awaitChildren(row, journals.isResumed(row));
   }
 
-  /** Such a run has given its places up. So if it has a job's turn or a concurrency, it waits for them as for a retry. */
+  /**
+   * True if a run with marks is between two attempts, and can undo at once. Such a run has released its job's turn and its
+   * concurrency permit. If it needs either, it must get them again, as for a retry.
+   */
   #undoesBetweenAttempts(row: number): boolean {
     const { runs, journals } = this.#state;
     if (!journals.hasMarks(row) || journals.isResumed(row) || runs.attempts.get(row) === 0) return false;

@@ -1,4 +1,4 @@
-/** A caller answers for the work that its children leave. A call with an undo has a mark for that: see model/marks.ts. */
+/** Records in a caller the work that its children have not undone. A call with an undo has a mark for that: see model/marks.ts. */
 import { type ChildEnd, named } from '../../../../../model/marks.js';
 import type { ReadonlyJournal } from '../../tables/journals/journal.js';
 import { keepsEarlierRules } from '../../tables/journals/kept-rules.js';
@@ -26,8 +26,9 @@ export function hasUndos({ marks, leftCalls }: ReadonlyJournal): boolean {
 }
 
 /**
- * The calls whose work a run without success leaves. One that declares no undo keeps theirs, as its own.
- * `isCutOff`: its undoing has not waited for them, so it never learns how they end.
+ * The calls of an unsuccessful run whose children have left work behind. A run without marks doesn't undo its own work,
+ * so it isn't expected to undo that of a child that has succeeded.
+ * `isCutOff`: `force` has ended the run, so it never learns how its open calls end.
  */
 export function callsLeft(
   journal: ReadonlyJournal,

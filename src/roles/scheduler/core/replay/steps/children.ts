@@ -37,8 +37,8 @@ type State = Tables<
  * A cancelled caller is the *waiter* of its calls' wind-downs (see wind-downs.ts). It undoes only after its children have
  * undone their own steps, because those began later than its own, and because it answers for what they leave.
  *
- * Unless `awaitsEndOfChildren`, it waits only while they are *at work*: until the lease that the cancel found has ended,
- * and none of their own children or parts is at work.
+ * If `awaitsEndOfChildren` is false, the caller waits only while its children are *at work*. A child is at work until the
+ * lease that it had at the cancel has ended, and none of its own children or parts is at work.
  */
 export class Children {
   readonly #state: State;
@@ -79,7 +79,7 @@ export class Children {
     const call = calls.removeCall(id);
     if (call !== undefined) {
       if (!this.#state.windDowns.isOver(id)) this.#windDowns.leftBehind(call);
-      // The record that cancels a child may look like a success, or be about another run. So the entry names the CALL.
+      // The record that cancels a child may be a report of success, or concern another run. So the entry points to the CALL.
       const cancelAt = state === taskd.RunState.SUCCEEDED ? undefined : call.cancelAt;
       const at = cancelAt ?? (state === taskd.RunState.CANCELLED ? id : cause);
       const hasFailed =
@@ -133,11 +133,12 @@ export class Children {
     const windDown = this.#awaitedWindDown(call, caller);
     if (windDown !== undefined) {
       windDown.waiter = call.run;
-      // One more for a moment, so that a child that ends at once doesn't wake a caller whose other children still work.
+      // Count one extra child until the cancel below returns. Otherwise a child that ends at once would wake the caller
+      // before its other children are cancelled.
       journals.ensure(caller).stoppingChildren += 2;
     }
     if (call.shard < 0) this.#passLateness(caller, runs.find(call.child));
-    // The owner of a remote child's shard sees that the call is gone.
+    // A remote child is cancelled by the owner of its shard, which sees that the call is gone.
     if (call.shard < 0) this.#cancelRun(call.child, offset, appendMs);
     if (windDown !== undefined) journals.ensure(caller).stoppingChildren--;
     if (windDown !== undefined || call.shard >= 0) return;

@@ -31,7 +31,7 @@ export function undoConflict(state: Tables<'runs' | 'journals' | 'stopFacts'>, d
   return 'the dead letter did further steps after its finishWithinMs, which may have undone work: replay it with fromStep set to the first step to do again';
 }
 
-/** Without marks, nobody knows which work the steps of a compensation have undone. */
+/** False if a run without marks has stored steps while it compensated. The scheduler can't tell which work they have undone. */
 const knowsWhereToBegin = ({ marks, undoing }: Pick<ReadonlyJournal, 'marks' | 'undoing'>): boolean =>
   marks !== undefined || !undoing!.hasWorked;
 
@@ -95,7 +95,10 @@ function failedUndos(journal: Journal): Rewind {
   return { isDropped: (step) => failed.has(step), isOrigin: false };
 }
 
-/** Drops all from the first undone step on, apart from calls whose work was kept, and what the failure or the cancel has ended before that. */
+/**
+ * Drops the first undone step and all later ones, except calls whose work was kept. Also drops the earlier steps that the
+ * failure or the cancel has ended.
+ */
 function afterUndoing(journal: Journal, fromStep: number | undefined): Rewind {
   const { since, cancelled, calls, hasWorked } = journal.undoing!;
   const undone = journal.marks?.withState(MarkState.UNDONE) ?? [];

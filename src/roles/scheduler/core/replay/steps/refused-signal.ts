@@ -1,4 +1,4 @@
-/** Sets a signal aside that no worker accepts. See `RefusedSignal` in scheduler-records.proto. */
+/** Drops a signal that no worker accepts, and opens its wait again. See `RefusedSignal` in scheduler-records.proto. */
 import { errorLine } from '../../../../../base/error-text.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { tryDecode } from '../../formats/hot-records.js';
@@ -7,7 +7,7 @@ import type { Tables } from '../../tables/shard-state.js';
 import { type StepMachine, waitOf } from './step-machine.js';
 
 /** Call this after the lease has ended. `offset` is that of the report. Does nothing unless a signal has closed the wait. */
-export function setAside(
+export function dropRefusedSignal(
   { journals, receipts, rules, observer }: Tables<'journals' | 'receipts' | 'rules' | 'observer'>,
   steps: StepMachine,
   row: number,

@@ -21,8 +21,8 @@ export function stepsWith(journal: ReadonlyJournal, ids: readonly number[]): Set
 }
 
 /**
- * Returns the ids of the steps that the last report names, without open waits. Also without the calls that began
- * before a replay from a step: these would get another origin, and so a new child with new keys.
+ * Returns the ids of the steps that the last report asks to do again. Leaves out open waits, and calls that began before a
+ * replay from a step. Such a call would get another origin, and so a new child with new keys.
  */
 export function stepsToRedo(journal: Journal): Set<number> {
   const stepOf = stepFinder(journal);

@@ -132,7 +132,7 @@ export class SignalMachine {
     return true;
   }
 
-  /** An open wait has its name from code that may be older than all declarations. */
+  /** Refuses a name that no declaration lists, unless the run waits for it: older code may have opened that wait. */
   #unknownTo(row: number, name: string): Refusal | undefined {
     const { runs, queues, journals } = this.#state;
     const { app, processor } = queues.of(row);
@@ -140,7 +140,10 @@ export class SignalMachine {
     return refusal && !journals.awaits(row, new WantedSignal(name, '')) ? refusal : undefined;
   }
 
-  /** Answers that came too late for their waits would fill the inbox of a long flow. So the oldest from before its restart makes room. */
+  /**
+   * If the inbox is full, drops its oldest signal that has an `about` and arrived before the run's last restart. Such
+   * answers came too late for their waits, and would otherwise fill the inbox of a long flow.
+   */
   #dropLateAnswer(row: number): void {
     const { journals, receipts } = this.#state;
     const { inbox, originRun } = journals.of(row) ?? {};
@@ -154,7 +157,7 @@ export class SignalMachine {
     receipts.update(late.at, { isClosed: true });
   }
 
-  /** Returns the row of the run that takes the signal. A submission with the overlap 'skip' leads to its rival. */
+  /** Returns the row of the run that takes the signal. If the overlap 'skip' drops the submission, that is the existing run. */
   #start(signal: taskd.RunSignal, offset: number, appendMs: number): number | SignalRefusal {
     const { runs, journals, duplicates, bad } = this.#state;
     const { processor, policy } = signal.start as taskd.RunSubmit;
@@ -219,7 +222,7 @@ function settingsOf(signal: taskd.RunSignal): Uint8Array {
 
 const noRun: Refusal = { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };
 
-/** The sender would be told that no reply comes, but the replay would act on the signal. */
+/** If a dead letter accepted the signal, its sender would see no reply and assume a failure, but the replay would act on it. */
 const deadLetterAsked: Refusal = {
   code: ErrorCode.CONFLICT,
   message:

@@ -74,7 +74,7 @@ export class StepMachine {
     const row = runs.find(message.run);
     const isStored = this.#store(row, message, offset, appendMs);
     const journal = rules < replayRulesMailbox ? undefined : journals.edit(row);
-    // Also after a void record, because the waits before it must not be left without their signals.
+    // Waits that begin together get their signals after the last one is stored. Deliver them even if that record is void.
     if (
       journal !== undefined &&
       (journal.isGathering || (isStored && message.step!.kind === StepKind.STEP_KIND_WAIT))
@@ -102,7 +102,7 @@ export class StepMachine {
     journal.steps++;
     journal.bytes += step.value.length;
     this.#state.continueTrace(message.run, step.traceparent);
-    // The run makes progress, so its earlier losses and stops say nothing about it. After a mark, it may crash again.
+    // Progress resets the counts of losses and stops. A mark is no progress, because its step may still crash the worker.
     if (step.kind < StepKind.STEP_KIND_MARK) {
       runs.lost.set(row, 0);
       runs.abandoned.set(row, 0);
@@ -220,9 +220,11 @@ export class StepMachine {
   }
 
   /**
-   * Counts the tries of a run's steps, from its first retry on. The steps before that would hide one that always fails.
-   * Without those after it, a long flow with a rare failure would look as if half of it failed. A flow's first
-   * wait counts as a success too, because flows that sleep for days would otherwise show only their failures.
+   * Counts the tries of a run's steps for its processor's failure rate, from the run's first retry on.
+   *
+   * - Earlier steps don't count, because their successes would hide a step that always fails.
+   * - Later steps do. Otherwise a long flow with one failed try would show a failure rate of 50%.
+   * - A flow's first wait counts as a success. Otherwise flows that sleep for days would show only their failures.
    */
   #measure(row: number, step: taskd.Step, offset: number, appendMs: number): void {
     const { runs, queues } = this.#state;
@@ -269,7 +271,7 @@ export class StepMachine {
     return runs.compensates(row) && rules >= replayRulesTogether && !goesOnAfterCancel(wait, rules);
   }
 
-  /** RunWoken. It may come before the report of the suspension, or during a later lease that lacks its `busyMs`. */
+  /** RunWoken. It may arrive before the report of the suspension, or during a later lease that began without its `busyMs`. */
   woken(message: taskd.RunWoken, offset: number, appendMs: number): boolean {
     const { run, busyMs } = message;
     const { runs, journals } = this.#state;
@@ -292,7 +294,7 @@ export class StepMachine {
     }
     journal.busyMs = Math.max(journal.busyMs, busyMs);
     this.#state.outputs.woken(row);
-    // Code that goes on each time, and never gets further, must not keep its run busy for ever.
+    // Code that wakes its run after each suspension, but stores nothing, must not keep the run busy for ever.
     if (journal.idleSuspensions >= stopsMax) return true;
     if (runs.isLeased(row)) journal.isWoken = true;
     else if (journal.isSuspended) journal.idleSuspensions++;
@@ -307,7 +309,7 @@ export class StepMachine {
     this.wake(row, appendMs);
   }
 
-  /** Every entry is added here. Closes the entry's wait, wakes the run if it is suspended, and tells who watches it. */
+  /** Every entry is added here. Closes the entry's wait, wakes the run if it is suspended, and notifies its watchers. */
   add(row: number, entry: Entry): void {
     const { runs, journals, observer } = this.#state;
     const journal = journals.ensure(row);
@@ -329,8 +331,8 @@ export class StepMachine {
   }
 
   /**
-   * Makes the run READY if it is suspended, unless its cancelled children are still at work. A run that awaits budgets
-   * for a step no longer does, because it has other work.
+   * Makes the run READY if it is suspended, unless its cancelled children are still at work. If the run was waiting for
+   * the budgets of a step, that wait ends, because the run now has other work.
    */
   wake(row: number, appendMs: number): void {
     const { runs, journals } = this.#state;
@@ -350,8 +352,8 @@ export class StepMachine {
   }
 
   /**
-   * Lets a run whose lease has just ended wait for the budgets of a step. Only the app's home shard has budgets. In
-   * another, the run can't wait in their line, so its worker asks again later.
+   * Lets a run whose lease has just ended wait for the budgets of a step. Only the app's home shard has budgets. A
+   * run in another shard can't queue for them, so it is executed again after a delay, and its worker asks again.
    */
   awaitBudgets(row: number, step: taskd.AwaitedStep, appendMs: number): void {
     const { journals, queues } = this.#state;

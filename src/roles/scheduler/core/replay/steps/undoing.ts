@@ -6,7 +6,7 @@
  * - Only OUTCOME_UNDONE completes it. A success doesn't count, and only a cancel with `force` cuts it off.
  * - A failed or lost execution uses no attempt, and the run keeps its places meanwhile.
  * - The time limit is for each execution, because the tries of an undo may take hours.
- * - The marks tell what it has left behind.
+ * - The marks say which work is not undone when the run ends.
  */
 import { withoutStack } from '../../../../../base/error-text.js';
 import { errorCopyLengthMax } from '../../../../../base/limits.js';
@@ -49,7 +49,7 @@ export function noteUndoingStep(undoing: Undoing, step: taskd.Step, id: number):
   undoing.failures = 0;
 }
 
-/** True if a run that has failed for good has marked work, or children beside its marks. */
+/** True if a run that has failed for good has marked work, or has marks and unfinished children. */
 export function needsUndoing({ journals, calls }: Tables<'journals' | 'calls'>, row: number): boolean {
   if (!journals.hasMarks(row)) return false;
   const { marks, waits } = journals.of(row)!;

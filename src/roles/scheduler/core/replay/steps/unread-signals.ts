@@ -1,5 +1,5 @@
 /**
- * Sees to the signals that a run has not read when it ends or restarts. Each stays in the inbox of a restart, starts the next
+ * Handles the signals that a run has not read when it ends or restarts. Each stays in the inbox of a restart, starts the next
  * run, or is counted and named in the run's log.
  *
  * The id of that next run is the offset of the report.
@@ -20,7 +20,7 @@ interface Sorted {
   readonly read: Signal[];
   /** Those that have closed a wait that had lost its race. */
   readonly lost: Signal[];
-  /** Those in the inbox, and those that have closed a wait when no code saw it any more. */
+  /** Those in the inbox, and those that have closed a wait after the code had last read the journal. */
   readonly waiting: Signal[];
 }
 

@@ -27,7 +27,7 @@ export class FlowFacts implements FrozenSection<taskd.SavedFlowFacts.$Properties
     return this.#unread.get(row) ?? 0;
   }
 
-  /** The number of signals that were set aside. */
+  /** The number of signals that were dropped because no worker accepted them. */
   refusedSignals(row: number): number {
     return this.#refused.get(row) ?? 0;
   }

@@ -147,7 +147,7 @@ export class Journal {
   late: LateFailures | undefined;
   /** For a cancelled run: how many of its children are still at work. See children.ts. */
   stoppingChildren = 0;
-  /** For such a child: the id of its caller. */
+  /** For a cancelled child that is still at work: the id of the caller that waits for it. */
   heldCaller: number | null = null;
   /** Number of suspensions since the last entry after which the run was ready at once. */
   idleSuspensions = 0;
@@ -178,9 +178,9 @@ export class Journal {
   places: Map<number, number> | undefined;
   /** True between the records of waits that began together. See `RunStep.more`. */
   isGathering = false;
-  /** Meanwhile: the highest `Step.before_entry` of these waits. */
+  /** While `isGathering`: the highest `Step.before_entry` of these waits. */
   beforeEntry: number | null = null;
-  /** For each timer that has closed after a signal in the inbox had arrived, by its id: from when a signal is later than it. */
+  /** By the id of a timer that closed while the inbox had an earlier signal: signals from this time on come after the timer. */
   lateFrom: Map<number, number> | undefined;
   /** True if a signal has created the run. */
   beganWithSignal = false;
@@ -229,8 +229,8 @@ export class Journal {
   }
 
   /**
-   * The number of entries up to the last step that a library without types has stored. Its code may have got their values,
-   * and the run's input, so every later execution must get them as that library gave them.
+   * The number of entries up to the last step that a library without types has stored. That library may have given their
+   * values and the run's input to the code as plain JSON. So every later execution must get them as plain JSON too.
    */
   get untypedEntries(): number {
     if (this.typedFrom !== null) return this.typedFrom;
@@ -239,7 +239,7 @@ export class Journal {
     return count;
   }
 
-  /** To which input that applies. A replay or a change of the job may have given the run newer arguments. */
+  /** Which of the run's inputs must stay plain JSON: see `untypedEntries`. A replay or a change of the job may have given the run newer arguments. */
   untypedInput(argumentsAt: number): UntypedInput {
     const count = this.untypedEntries;
     return count === 0 ? undefined : argumentsAt < this.at(count - 1).at ? 'all' : 'results of jobs';

@@ -1,8 +1,9 @@
 /**
  * A *receipt* is what a shard remembers of a signal that has an idempotency key or wants a reply. It belongs to no journal,
- * so it outlasts restarts and follows the signal to the next run. It has no value of a user's: only a hash and offsets.
+ * so it outlasts restarts and follows the signal to the next run. It holds no user data, only a hash and offsets.
  *
- * Receipts wait in two queues, one for each period. Only records move them on, so all processes have the same ones.
+ * Receipts expire through two queues, one for each retention period. Only records advance the queues, so all processes
+ * have the same receipts.
  */
 import { LargeMap } from '../../../../../base/large-map.js';
 import type { NumberList } from '../../../../../base/number-list.js';
@@ -27,14 +28,14 @@ export interface Receipt {
   readonly hash: string;
   /** When that key becomes free. */
   readonly untilMs: number;
-  /** When its turn in its queue comes. */
+  /** When `sweep` next checks whether it has expired. */
   checkMs: number;
   isAsked: boolean;
-  /** Offset of the RunStep with the reply, or of the RunReport that has set the signal aside. */
+  /** Offset of the RunStep with the reply, or of the RunReport that has refused the signal. */
   replyAt: number | null;
-  /** True if no reply can be had, although its run may go on. */
+  /** True if no reply will come, although its run may go on. */
   isClosed: boolean;
-  /** True if its outcome was known at its last turn. */
+  /** True if its outcome was known at the last check. */
   isExpiring: boolean;
 }
 
@@ -136,7 +137,7 @@ export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
     this.sweep(nowMs, 4);
   }
 
-  /** Changes the signal's receipt, if it has one, and tells who watches it. */
+  /** Changes the signal's receipt, if it has one, and notifies its watchers. */
   update(at: number, fields: Partial<Pick<Receipt, 'run' | 'replyAt' | 'isClosed'>>): void {
     const receipt = this.of(at);
     if (receipt?.replyAt === null && !receipt.isClosed) Object.assign(receipt, fields);
@@ -147,7 +148,7 @@ export class Receipts implements Section<taskd.SavedReceipt.$Properties> {
     this.#watched.add(at);
   }
 
-  /** Gives up to `countMax` receipts of each queue their turn. One that is asked for stays for a period after its outcome. */
+  /** Checks up to `countMax` due receipts of each queue. One that wants a reply stays for one more period after its outcome. */
   sweep(nowMs: number, countMax: number): void {
     for (const queue of [this.#keyed, this.#others]) {
       for (let i = 0, receipt: Receipt | undefined; i < countMax && (receipt = queue.takeDue(nowMs)); i++) {
