@@ -60,8 +60,8 @@ def worker_for(app: str, url: str, age: str, executed: list[str]) -> taskd.Worke
             await asyncio.gather(ctx.wait_for("paid"), ctx.wait_for("packed"))
         except taskd.Cancelled:
             await step(ctx, "refund", cancellable=False)
-            await ctx.call("mail", "mail")
-            await step(ctx, "release")
+            await ctx.call("mail", "mail", **({"cancellable": False} if age == "new" else {}))
+            await step(ctx, "release", cancellable=False)
 
     for each in (patches, race, caught, nested, undo):
         worker.processor(each)

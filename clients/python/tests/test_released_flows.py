@@ -24,7 +24,10 @@ def test_the_flows_of_a_release(upgrading: Taskd, app: str, file: Path) -> None:
             runs = server.post(f"{path}/take", {"running": list(tokens.values())})["runs"]
             tokens |= {each["processor"]: each["leaseToken"] for each in runs}
         for name, operation, body in requests:
-            server.post(f"{path}/{operation}", {"leaseToken": tokens[name], **body})
+            # The servers of that release began all steps after a cancel. This one needs the option.
+            is_refund = events[name] == ["cancel"] and operation in ("starts", "calls")
+            option = {"cancellable": False} if is_refund else {}
+            server.post(f"{path}/{operation}", {"leaseToken": tokens[name], **body, **option})
         server.delete(path)
     server.stop(15)
     server.start()
