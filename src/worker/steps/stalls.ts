@@ -13,6 +13,7 @@ import { stepsMax } from '../../model/steps.js';
 import type { Timer } from '../../runtime/clock.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
 import type { Shared } from './ask.js';
+import { lingerLimitMs } from './linger.js';
 import type { StepTries } from './step-tries.js';
 import { givenUp } from './suspension.js';
 
@@ -24,6 +25,7 @@ export class Stalls {
   readonly #shared: Shared;
   readonly #tries: StepTries;
   #timer: Timer | undefined;
+  #timedMs = 0;
   #refusals = 0;
 
   constructor(shared: Shared, tries: StepTries) {
@@ -34,15 +36,25 @@ export class Stalls {
 
   /** Call this in each turn, from the first in which the core `mayStall`. */
   review(): void {
-    const { attempt, core, clock } = this.#shared;
     if (this.abandonedWith !== undefined) this.#rejectWaiting(this.abandonedWith);
-    else if (!core.mayStall) {
-      this.#timer?.cancel();
-      this.#timer = undefined;
-    } else if (this.#timer === undefined && !attempt.hasEnded) {
-      const steps = [...core.beginnings.executing];
-      this.#timer = clock.timer(patienceMs, () => void this.#check(steps.some(({ state }) => state === 'executing')));
-    }
+    else if (this.#patienceMs !== this.#timedMs) this.#setTimer(this.#patienceMs);
+  }
+
+  /** 0 if the execution can't stall now. */
+  get #patienceMs(): number {
+    const { attempt, core } = this.#shared;
+    if (!core.mayStall || attempt.hasEnded) return 0;
+    // What a step awaits directly is known, so a mismatch then only waits for work outside steps.
+    return core.mismatch !== undefined && core.awaitedInSteps.size > 0 ? lingerLimitMs(0) : patienceMs;
+  }
+
+  #setTimer(ms: number): void {
+    const { core, clock } = this.#shared;
+    const steps = [...core.beginnings.executing];
+    const check = (): void => void this.#check(steps.some(({ state }) => state === 'executing'));
+    this.#timer?.cancel();
+    this.#timedMs = ms;
+    this.#timer = ms === 0 ? undefined : clock.timer(ms, check);
   }
 
   async #check(isSlow: boolean): Promise<void> {
@@ -54,7 +66,7 @@ export class Stalls {
       this.abandonedWith = neverUnhandled(this.#tries.abortReason ?? givenUp(core.mismatch));
       core.leave();
     }
-    this.#timer = undefined;
+    this.#setTimer(0);
     plan();
   }
 

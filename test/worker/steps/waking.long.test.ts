@@ -127,7 +127,7 @@ for (const app of ['a', 'other']) {
         await elapse(200_000);
         t.equal((await client.runs.get(id)).state, 'CANCELLED');
         for await (const { text } of client.runs.logs(id)) done.push(text.split(',')[0]!);
-        t.same(done, force ? [] : ['refund', 'refund', 'step "first" has not begun']);
+        t.same(done, force ? [] : ['refund', 'refund', 'step "first" was refused']);
       }),
     );
   }
