@@ -26,8 +26,8 @@ export function outlastsCancel({ kind, isCancellable, hasUndo, firstId }: OpenWo
 }
 
 /**
- * True if the work gets the cancel instead of beginning or going on. A cancelled run may not wait for a time or a signal,
- * or go on with a child or with the tries of a step from before. `cancelId` is as in `JournalReader`. `isStrict`: it may not
+ * True if the work gets the cancel instead of beginning or going on. Unless it outlasts the cancel, it may not wait for a
+ * time or a signal, or go on with a child or with tries from before. `cancelId` is as in `JournalReader`. `isStrict`: it may not
  * begin steps and calls either.
  */
 export function cancelRefuses(work: OpenWork, cancelId: number, isStrict: boolean): boolean {

@@ -1,6 +1,8 @@
 """A step's function awaits a branch whose next step may not begin. The stories have the cancel and the mismatch."""
 
 import asyncio
+import contextlib
+import itertools
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -46,3 +48,18 @@ def test_a_paused_run_waits_for_a_step_that_is_merely_slow() -> None:
     server = execute(work, starts=[{}, {}, {"mayBegin": False}])
     assert [each["name"] for each in server.bodies("steps")] == ["log in", "slow"]
     assert server.times("suspensions") == [60]
+
+
+def test_a_loop_that_catches_each_cancel_ends_and_lets_other_work_go_on() -> None:
+    async def count_turns() -> None:
+        for _ in range(1_000):
+            await asyncio.sleep(0)
+
+    async def work(ctx: taskd.AsyncContext) -> None:
+        other = asyncio.create_task(count_turns())
+        for number in itertools.count():
+            with contextlib.suppress(Exception):
+                await ctx.sleep(f"nap {number}", 1)
+            assert number != 2_000 or other.done()
+
+    assert "has caught 25000 cancels" in execute(work, {"isCancelled": True}).report["error"]

@@ -131,7 +131,7 @@ export class HttpExecution {
     const isNested = enclosing !== undefined;
     this.log.release();
     this.steps.asked(name);
-    if (this.steps.refuses('step', name, { hasUndo, isUncancellable: isNested || start.isUncancellable === true }))
+    if (this.steps.refuse('step', name, { hasUndo, isUncancellable: isNested || start.isUncancellable === true }))
       return 'cancelled';
     const isDenied = this.permits.isHeld || this.permits.hasDenied || this.#attempt.stopCause !== undefined;
     if (cost !== undefined && (isNested || !isDenied)) {

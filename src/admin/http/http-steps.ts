@@ -63,7 +63,7 @@ export interface FailureFacts {
 export class HttpSteps {
   readonly #start: JournalStart;
   readonly #journal = new JournalReader();
-  readonly #entries: HttpJournal;
+  readonly #link: HttpJournal;
   readonly #told: ToldSteps;
   readonly #marks = new HttpMarks(this.#journal);
   /** Undefined unless the worker checks its steps. A cancelled run is exempt. */
@@ -91,7 +91,7 @@ export class HttpSteps {
   constructor(link: HttpLink, start: JournalStart, mustSuspend: () => void, checks = false) {
     this.#start = start;
     this.#past = checks && !start.isCancelled ? new HttpPast(start) : undefined;
-    this.#entries = new HttpJournal(link, mustSuspend, (entry) => this.#note(entry));
+    this.#link = new HttpJournal(link, mustSuspend, (entry) => this.#note(entry));
     const how = { loadsValues: link.load !== undefined, checks: this.#past !== undefined };
     this.#told = new ToldSteps(this.#journal, start, how);
   }
@@ -114,7 +114,7 @@ export class HttpSteps {
 
   /** Reads the journal, and returns its steps. In a cancelled run, it first ends what the cancel refuses. */
   async load(): Promise<ToldStep[]> {
-    await this.#entries.readTo(this.#start.length);
+    await this.#link.readTo(this.#start.length);
     if (this.#start.isCancelled) await this.#applyCancel();
     const told = this.#told.changedSince(0).map((stored) => this.#told.tell(stored));
     this.#inferred = this.#trailOfJournal;
@@ -126,7 +126,7 @@ export class HttpSteps {
   /** Like `load`, for an execution that began at another server. If it has stored a step, it is past the earlier ones. */
   resume(hasStored: boolean): Promise<void> {
     return this.#mutex.run(async () => {
-      this.#entries.inherit();
+      this.#link.inherit();
       await this.load();
       this.#isPastJournal = hasStored;
     });
@@ -139,11 +139,11 @@ export class HttpSteps {
 
   /** See `HttpJournal` for this and the next. */
   get defersWaits(): boolean {
-    return this.#entries.defersWaits;
+    return this.#link.defersWaits;
   }
 
   set heldBytesMax(bytes: number) {
-    this.#entries.heldBytesMax = bytes;
+    this.#link.heldBytesMax = bytes;
   }
 
   /** See `JournalReader.hasOldRules`. A worker that doesn't check its steps can't be told from one of 0.5.0. */
@@ -154,10 +154,10 @@ export class HttpSteps {
   /** Resolves when the journal has more than `known` entries. May resolve earlier. */
   async changed(known: number): Promise<void> {
     if (known < this.length) return;
-    this.#watching ??= this.#entries
+    this.#watching ??= this.#link
       .watch()
       .finally(() => (this.#watching = undefined))
-      .then((length) => this.#mutex.run(() => this.#entries.readTo(length)));
+      .then((length) => this.#mutex.run(() => this.#link.readTo(length)));
     await this.#watching;
   }
 
@@ -222,7 +222,7 @@ export class HttpSteps {
   /** An execution that was interrupted here may have left some of this work open. */
   async #applyCancel(): Promise<void> {
     for (const stored of this.#told.changedSince(0)) await this.#cancelIfRefused(stored);
-    if (this.#journal.cancelId === 0) await this.#entries.store({ ...cancelled, name: cancelName });
+    if (this.#journal.cancelId === 0) await this.#link.store({ ...cancelled, name: cancelName });
   }
 
   async #cancelIfRefused(stored: StoredStep): Promise<void> {
@@ -230,7 +230,7 @@ export class HttpSteps {
     const work = { kind, hasUndo, firstId, isCancellable: !stored.isUncancellable && stored.undoes === undefined };
     if (stored.hasEnded || !cancelRefuses(work, this.#journal.cancelId, false)) return;
     // A step whose next try is due has no wait to close.
-    await this.#entries.store({ ...cancelled, name, closes: stored.waitId || null });
+    await this.#link.store({ ...cancelled, name, closes: stored.waitId || null });
   }
 
   /** See `RunReport.refused_step`. A worker that says itself what it has refused knows more. */
@@ -244,8 +244,8 @@ export class HttpSteps {
     return visits.values().find(isDropped)?.name;
   }
 
-  /** Like `isRefused`, for a request of the code. */
-  refuses(kind: 'step' | 'call', name: string, manner: Pick<Step, 'hasUndo' | 'isUncancellable'>): boolean {
+  /** Like `isRefused`, but remembers the refusal for the report. */
+  refuse(kind: 'step' | 'call', name: string, manner: Pick<Step, 'hasUndo' | 'isUncancellable'>): boolean {
     const isRefused = this.isRefused(kind, name, manner);
     if (isRefused && !manner.hasUndo) this.#firstRefused ??= name;
     return isRefused;
@@ -286,8 +286,7 @@ export class HttpSteps {
       if (this.#stored(name)?.hasEnded)
         throw invalid(`the step ${shown(name)} has ended: give the code its stored outcome`);
       const idempotencyKey = this.#told.keyOf(name);
-      if (!this.#marks.isTrying(name))
-        await this.#entries.store({ kind: StepKind.STEP_KIND_MARK, name, idempotencyKey });
+      if (!this.#marks.isTrying(name)) await this.#link.store({ kind: StepKind.STEP_KIND_MARK, name, idempotencyKey });
       this.#marks.tryBegins(name);
       return { idempotencyKey, index: this.#marks.lastIndexOf(name) };
     });
@@ -298,7 +297,7 @@ export class HttpSteps {
     return this.#mutex.run(async () => {
       const unmark = this.#marks.tryEnds(name, end);
       if (unmark === undefined) return undefined;
-      await this.#entries.store(unmark);
+      await this.#link.store(unmark);
       return unmark.endsLateTry ? this.#marks.lateEndIndex : this.#marks.lastIndexOf(name);
     });
   }
@@ -325,7 +324,7 @@ export class HttpSteps {
     const fresh = new Map<string, NamedStep>();
     for (const request of requests) for (const step of this.#toStore(request, fresh)) fresh.set(step.name, step);
     for (const step of fresh.values()) this.#past?.storing(step);
-    await this.#entries.store(...fresh.values());
+    await this.#link.store(...fresh.values());
     for (const { step } of requests) {
       const stored = this.#stored(step.name);
       if (stored === undefined) continue;
@@ -347,7 +346,7 @@ export class HttpSteps {
     const isRetry = step.kind === StepKind.STEP_KIND_RETRY;
     const isNextTry = kind === 'step' && (stored?.state === 'try due' || (stored?.state === 'open' && !isRetry));
     if (stored !== undefined && !isNextTry) return [];
-    if (kind === 'call' && this.refuses(kind, name, step)) return [];
+    if (kind === 'call' && this.refuse(kind, name, step)) return [];
     if (kind !== 'step') return [step];
     if (!this.#start.isUndoing && this.#marks.undoneBy(name) !== undefined) {
       throw invalid(`${shown(name)} is the name of an undo: store it only for a run with "isUndoing"`);
@@ -398,7 +397,7 @@ export class HttpSteps {
       if (this.#stored(name)?.hasEnded) return;
       const entry = { ...this.#marks.completed({ ...step, ...ownCancel }), name };
       this.#past?.storing(entry);
-      await this.#entries.store(entry);
+      await this.#link.store(entry);
       this.#used.add(name);
     });
   }
@@ -412,7 +411,7 @@ export class HttpSteps {
       if (state === 'open' && !isCancelAsked)
         entries.set(name, { kind: StepKind.STEP_KIND_CANCEL, name, cancels: waitId });
     }
-    await this.#entries.store(...entries.values());
+    await this.#link.store(...entries.values());
   }
 
   // ---- signals
@@ -444,7 +443,7 @@ export class HttpSteps {
   async refuseSignal(name: string, error: string, trail: readonly string[]): Promise<boolean> {
     const wait = await this.signalledWait(name);
     const { firstIndex, opening } = this.#stored(name)!;
-    if (this.#start.isCancelled || this.#entries.rules < replayRulesConversations) return false;
+    if (this.#start.isCancelled || this.#link.rules < replayRulesConversations) return false;
     if (firstIndex < this.#start.length && this.#hasPassed(trail)) return false;
     this.#refusedSignal ??= { wait, opening: taskd.Step.encode(opening!).finish(), error };
     return true;
@@ -490,7 +489,7 @@ export class HttpSteps {
         const flags = { ...(trail && { inOrder: true }), ...(isCatchUp && { isCatchUp }) };
         const step = { kind: StepKind.STEP_KIND_RESULT, name, value, ...flags };
         this.#past?.storing(step);
-        await this.#entries.store(step);
+        await this.#link.store(step);
       }
       return Buffer.from(this.tell(name).outcome?.value ?? []).toString() === 'true';
     });

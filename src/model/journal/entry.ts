@@ -16,7 +16,7 @@ export interface JournalEntry {
   readonly leftOut?: ValuePlace;
 }
 
-/** `id` is that of the entry, or of the wait that it closes. After a lease's end, the index may be another entry's. */
+/** A later lease may have another entry at `index`, so `id` checks it. That is the id of the entry, or of the wait that it closes. */
 export interface ValuePlace {
   readonly index: number;
   readonly id: number;

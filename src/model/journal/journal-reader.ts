@@ -29,8 +29,8 @@ export class JournalReader {
   }
 
   /**
-   * True if a library of 0.5.0 has stored the first of the journal's first `length` entries that can tell. Such a flow keeps
-   * two old rules: its `restart` cancels its children, and a timer that has lost a race comes all the same.
+   * True if a library of 0.5.0 began this flow, before its journal had `length` entries. Such a flow keeps two old rules: its
+   * `restart` cancels its children, and a timer that has lost a race comes all the same.
    */
   hasOldRules(length: number): boolean {
     for (const { state, firstIndex, isCatchUp, isChecked } of this.steps.values())

@@ -58,8 +58,8 @@ export function listedStep(journal: JournalReader, stored: StoredStep): ListedSt
   }
   if (stored.tries > 0) step.tries = stored.tries;
   if (stored.error !== '') step.error = stored.error;
-  if (kind === 'call')
-    step.child = { processor: opening?.child?.processor ?? '', ...(stored.childRun && { runId: stored.childRun }) };
+  if (kind === 'call' && opening !== undefined)
+    step.child = { processor: opening.child?.processor ?? '', ...(stored.childRun && { runId: stored.childRun }) };
   if (signals?.isList) step.signals = [...signals.names];
   if (signals?.isList && stored.hasSignal) step.signal = outcome!.signalName ?? '';
   if (signals?.about) step.about = signals.about;

@@ -1,4 +1,5 @@
 /** Decides which stored failures the replay of a failed run tries again. */
+import { taskd } from '../../net/wire/generated/messages.js';
 import { cancelName } from '../step-keys.js';
 import type { JournalReader } from './journal-reader.js';
 import type { StoredStep } from './stored-step.js';
@@ -50,7 +51,7 @@ export function toRedo({ journal, visits }: Trail, thrown: Visit | undefined): R
 
 /** The names whose entries any replay may drop. */
 export function redoableNames({ steps }: JournalReader): string[] {
-  const isRedoable = ({ state, isOpenCall }: StoredStep): boolean =>
-    state === 'failed' || state === 'cancelled' || isOpenCall;
+  const isRedoable = ({ outcome, isOpenCall }: StoredStep): boolean =>
+    outcome?.kind === taskd.StepKind.STEP_KIND_FAILURE || isOpenCall;
   return [...steps.values()].filter(isRedoable).map(({ name }) => name);
 }

@@ -88,9 +88,9 @@ export class Trail<V extends Visit = Visit> {
     this.#check = check;
   }
 
-  /** Without `counts`, the request is no reaction to the outcomes before it. */
-  asked(visit: V, counts = true): void {
-    visit.askNumber = counts ? ++this.asks : this.asks;
+  /** `isReaction` is false after the processor's end, so that a replay may still redo the step that has failed. */
+  asked(visit: V, isReaction = true): void {
+    visit.askNumber = isReaction ? ++this.asks : this.asks;
     visit.follows = this.hasGotCancel ? 'the cancel' : this.#isAfterFailure ? 'a failure' : undefined;
     this.visits.set(visit.name, visit);
     this.#check?.asked(visit.name, visit.stored === undefined && !visit.isCatchUp, this.latest);
@@ -115,8 +115,8 @@ export class Trail<V extends Visit = Visit> {
 
   /**
    * True if an earlier execution has passed the code's position: after the same outcomes, it was suspended, or began something
-   * that still lies ahead. `isPrompt`: the code has done no slow work since its latest outcome. Its requests since then
-   * also lie ahead, unless their order is not known.
+   * that still lies ahead. `isPrompt`: the code has done no slow work since its latest outcome. If so, and if the order of its
+   * requests is known, the steps that it has asked for since then count as not yet reached.
    */
   hasPassed(isPrompt: boolean, isOrderKnown = true): boolean {
     if (!this.#isOnNewWork && this.#wasSuspendedLater(isPrompt)) return true;

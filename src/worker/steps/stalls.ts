@@ -17,6 +17,7 @@ import { lingerLimitMs } from './linger.js';
 import type { StepTries } from './step-tries.js';
 import { givenUp } from './suspension.js';
 
+/** How long an execution waits for code that may be stuck. */
 export const patienceMs = 10_000;
 
 export class Stalls {
@@ -64,7 +65,7 @@ export class Stalls {
     else if (stall === 'brake' && !(await link.isHeld?.())) core.releaseBrake();
     else if (stall === 'dead end') {
       this.abandonedWith = neverUnhandled(this.#tries.abortReason ?? givenUp(core.mismatch));
-      core.leave();
+      core.abandonCode();
     }
     this.#setTimer(0);
     plan();

@@ -225,7 +225,7 @@ export class StepTries {
     }
     const isStopped = this.#core.isStopped && !this.#outlastsStop(ask);
     // The execution that compensates ends the step, with the cancel and this error.
-    if (isStopped && this.#core.state.stop === 'cancel') {
+    if (isStopped && this.#core.state.stop === 'undoing next') {
       this.#core.store(slot, retryEntry({ delayMs: 0 }));
       return;
     }
@@ -284,7 +284,7 @@ export class StepTries {
   }
 
   #outlastsStop(ask: Ask): boolean {
-    return this.#core.state.stop === 'cancel' && !ask.isCancellable;
+    return this.#core.state.stop === 'undoing next' && !ask.isCancellable;
   }
 }
 

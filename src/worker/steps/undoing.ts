@@ -117,7 +117,7 @@ export class Undoing {
   }
 
   #stopSeeking(): void {
-    this.#shared.core.on('undos found');
+    this.#shared.core.on('seeking ended');
     this.#progressed();
     this.#shared.plan();
   }

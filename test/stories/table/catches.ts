@@ -75,6 +75,21 @@ export const catches: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['release', 'refund'], isUndoIncomplete: false },
   },
   {
+    name: 'a wait that is not cancellable, and has lost its race, does not keep the run from ending',
+    code: order(delivery, [
+      {
+        race: 'parcel',
+        of: [
+          { waitFor: 'returned', cancellable: false },
+          { sleep: 'limit', hours: 2, cancellable: false },
+        ],
+      },
+      refund,
+    ]),
+    events: [cancel],
+    expect: { state: 'CANCELLED', did: ['charge', 'refund'], isUndoIncomplete: false },
+  },
+  {
     name: 'the sleep that gets the cancel does not count as refused',
     code: [{ step: 'charge' }, { sleep: 'settle', hours: 3 }],
     events: [{ during: 'charge', cancel: true }],

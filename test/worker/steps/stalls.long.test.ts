@@ -98,3 +98,24 @@ t.test('a step that is merely slow keeps its result, and a pause throws nothing 
     }
   }),
 );
+
+t.test('code that comes to a stored step only after a slow one is not held', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const old = await worker({ p: (_, { step, waitFor }) => step('stored', () => 1).then(() => waitFor('go')) });
+    const { id } = await client.runs.submit('a', { processor: 'p' });
+    await elapse(3_000);
+    await old.drain();
+    await worker({
+      p: (_, { step, waitFor }) =>
+        Promise.all([
+          step('slow', () => elapse(15_000), { catchUp: true }).then(async () => [
+            await step('stored', () => 2),
+            await waitFor('go'),
+          ]),
+          step('new', () => 3),
+        ]),
+    });
+    await client.runs.signal(id, 'go');
+    t.match(await client.runs.result(id, 17_000), { state: 'SUCCEEDED', attempt: 1 });
+  }),
+);

@@ -29,7 +29,11 @@ def watched[F: Callable[..., Any]](function: F) -> F:
 def watched_branch() -> WatchedTask | None:
     """Returns the current task if it is such a branch."""
     task = asyncio.current_task()
-    return task if isinstance(task, WatchedTask) and getattr(task.get_coro(), "cr_code", None) in _watched else None
+    return task if isinstance(task, WatchedTask) and _is_watched(task) else None
+
+
+def _is_watched(task: Task) -> bool:
+    return getattr(task.get_coro(), "cr_code", None) in _watched
 
 
 def note_releases(gate: Gate) -> None:
@@ -114,6 +118,12 @@ class Branches:
         if task is self.root or (task in self.tasks and self.tasks[task].awaiters):
             return True
         return any(each.awaited is task for each in self.tasks.values())
+
+    def has_lost(self, task: Task | None) -> bool:
+        """True if the task belongs to a branch that consists only of a sleep or a wait, and that nothing awaits."""
+        if task in self._outlasting and task in self.tasks:
+            task = self.tasks[task].parent
+        return task is not None and _is_watched(task) and not self.is_awaited(task)
 
     def are_endless(self, waiting: Collection[Task | None]) -> bool:
         """True if the processor can't go on before these branches do, and no timer of asyncio limits any of them."""

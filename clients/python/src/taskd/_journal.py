@@ -312,7 +312,7 @@ class Journal:
     def failed(self, ask: Ask, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
         """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
         cause = cause_of(error)
-        # Such a step has the cancel from a branch that it awaits. Its work is not done, which the run must say.
+        # A step that is not cancellable raises Cancelled only if it has awaited a cancelled branch. So it has failed.
         is_cut_off = isinstance(cause, Cancelled) and not (ask.is_cancellable or ask.is_nested or ask.is_undo)
         if isinstance(cause, NonRetryable) or is_cut_off:
             return {**_failure(cast(Exception, cause)), "error": str(cause)}
@@ -771,6 +771,7 @@ class Journal:
         if stored and stored["kind"] != kind:
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
         if is_cancelled and not stored and self._cancel.refuses(ask):
+            await self._cancel.pace()
             raise self._cancel.give(ask)
         self._used.add(entry)
         if ask.is_nested:
@@ -796,7 +797,7 @@ class Journal:
 
     async def _note_for_undoing(self, undoing: Undoing, ask: Ask, entry: str, stored: Json) -> None:
         if not stored:
-            await asyncio.sleep(0)  # A loop that catches each cancel must not block the event loop.
+            await asyncio.sleep(0)  # So that the undos can begin beside a loop that catches each cancel.
         if undoing.has_begun:
             raise Interrupted("the run is being undone")
         undoing.reached(entry, ask.undo)

@@ -1,16 +1,21 @@
 """Decides which requests get the cancel of their run, and which of these the run must name."""
 
+import asyncio
 import itertools
 
 from ._branches import Branches
-from ._errors import Cancelled
+from ._errors import Cancelled, Interrupted
 from ._lease import Lease
 from ._model import Json
 from ._trail import Trail
 from ._turns import Ask, is_run_cancel
 
+_REFUSALS_MAX = 25_000
+"""As many as a run can have steps."""
+
 
 class RunCancel:
+    _refusals = 0
     dropped: str | None = None
     """The first request that has got the cancel although it may have undone work, such as a refund in an `except`."""
 
@@ -34,6 +39,13 @@ class RunCancel:
         if not (ask.is_cancellable and run.get("isCancelled")):
             return False
         return bool(ask.is_wait or ask.undo or self._lease.is_undoing or not run.get("beginsStepsAfterCancel"))
+
+    async def pace(self) -> None:
+        """Await this before a refusal, so that a loop which catches each one ends, and doesn't block the event loop."""
+        self._refusals += 1
+        if self._refusals > _REFUSALS_MAX and not self._lease.is_undoing:
+            raise Interrupted(f"the processor has caught {_REFUSALS_MAX} cancels: let its loop end at Cancelled")
+        await asyncio.sleep(0)
 
     def give(self, ask: Ask | None = None) -> Cancelled:
         """Returns the error for the current branch."""

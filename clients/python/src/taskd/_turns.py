@@ -439,7 +439,8 @@ class Turns:
         return _release(asks)
 
     def _are_all_cancellable(self) -> bool:
-        return all(each.is_cancellable for each in self._asks.values())
+        """The loser of a race doesn't count."""
+        return all(each.is_cancellable or self._branches.has_lost(each.task) for each in self._asks.values())
 
     def _delays_cancel(self) -> bool:
         """A sleep or a wait doesn't, because it may have lost a race, and never end."""

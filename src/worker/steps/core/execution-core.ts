@@ -76,8 +76,8 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   #state: ExecutionState;
   /** See `leave`. */
   #leavesWith: LeftOff | undefined;
-  /** See `releaseBrake`. */
-  #releasedFor: readonly Slot<A>[] | undefined;
+  /** The steps that were executing at the latest stall, until a 'hold'. */
+  #stalledSteps: readonly Slot<A>[] | undefined;
   #isPrompt = true;
   #asksForSignals = false;
 
@@ -98,7 +98,7 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
 
   on(event: ExecutionEvent): void {
     this.#state = nextState(this.#state, event);
-    if (event === 'hold') this.#releasedFor = undefined;
+    if (event === 'hold' && this.#state.brake !== 'leaving') this.#stalledSteps = undefined;
   }
 
   get isStopped(): boolean {
@@ -169,7 +169,6 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   ask(name: string, kind: SlotKind, ask: A): Slot<A> {
     const storedKind = this.journal.steps.get(name)?.kind ?? kind;
     if (storedKind !== kind) throw otherKind(name, storedKind, kind);
-    // A request after the processor's end is no reaction to its error, so a replay may still redo the step that has failed.
     const slot = this.addRequest(name, kind, ask, this.#state.cancel !== 'closing');
     this.#runCancel?.asked(slot);
     this.#asksForSignals ||= kind === 'waitFor';
@@ -224,8 +223,9 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   }
 
   /** The code gets no further outcome, nothing begins, and the run leaves. `leftOff` says why. */
-  leave(leftOff: LeftOff | undefined = this.#leavesWith ?? this.mismatch): void {
+  leave(leftOff: LeftOff | undefined): void {
     this.#leavesWith = leftOff;
+    this.#stalledSteps = undefined;
     this.on('leave');
   }
 
@@ -243,6 +243,8 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
 
   /** True if a suspension must say why the code can't go on with this run. */
   get givesUp(): boolean {
+    // With the result of a step that was merely slow, the next execution may come to what this one has missed.
+    if (this.#state.brake === 'leaving' && this.#stalledSteps?.some(({ end }) => end === 'succeeded')) return false;
     return (this.#leavesWith ?? this.mismatch) !== undefined;
   }
 
@@ -299,13 +301,13 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
     if (this.pastCheck.isHolding) return 'dead end';
     if (this.#isBraking && awaits(({ state }) => state === 'new' || state === 'throttled')) return 'brake';
     const isDelayed =
-      cancel !== 'none' && cancel !== 'ignoring' && this.#runCancel!.cancellable.some((each) => each.isAwaited);
-    return isDelayed ? 'delayed cancel' : undefined;
+      cancel === 'cancelling' ? this.journal.cancelId === 0 : cancel === 'seeking' || cancel === 'closing';
+    return isDelayed && this.#runCancel!.cancellable.some(({ isAwaited }) => isAwaited) ? 'delayed cancel' : undefined;
   }
 
   /** Lets requests begin for as long as one of the steps that execute now has not ended. A new 'hold' ends that. */
   releaseBrake(): void {
-    this.#releasedFor = [...this.beginnings.executing];
+    this.#stalledSteps = [...this.beginnings.executing];
     for (const slot of this.pending) {
       if (slot.state !== 'throttled') continue;
       slot.state = 'new';
@@ -313,15 +315,21 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
     }
   }
 
+  /** Like `leave`, for a dead end. */
+  abandonCode(): void {
+    this.leave(this.#leavesWith ?? this.mismatch);
+    this.#stalledSteps = [...this.beginnings.executing];
+  }
+
   /** The cancel no longer waits for the steps that execute. */
   hurryCancel(): void {
-    this.on('undos found');
+    this.on('seeking ended');
     if (this.#state.cancel === 'closing') this.#runCancel!.cancelAllUnstored();
     else if (!this.#commit()) this.#runCancel!.cancelAll();
   }
 
   get #isBraking(): boolean {
-    return this.#state.brake !== 'none' && !this.#releasedFor?.some(({ state }) => state === 'executing');
+    return this.#state.brake !== 'none' && !this.#stalledSteps?.some(({ state }) => state === 'executing');
   }
 
   // ---- the next action
@@ -357,7 +365,7 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
     const slot = this.outcomes.first;
     if (!this.isStopped && this.outcomes.awaitsOpening(this.feed.isBehind)) return undefined;
     if (slot === undefined || slot.mark === 'removing') return undefined;
-    if (this.#state.stop === 'cancel' && this.isBusy && slot.hasFailed) return undefined;
+    if (this.#state.stop === 'undoing next' && this.isBusy && slot.hasFailed) return undefined;
     if (slot.leftOut !== undefined && !slot.ask!.isNote) return { kind: 'load', slot };
     return { kind: 'hand', slot, outcome: this.hand(slot) };
   }

@@ -4,11 +4,11 @@
  * ```
  * brake   none ── drain ──▶ draining ── hold ──▶ held ── leave ──▶ leaving
  *
- * stop    none ── first cancel ──▶ cancel ── stop, returned ──▶ stopped
+ * stop    none ── first cancel ──▶ undoing next ── stop, returned ──▶ stopped
  *          ▲ └── failed for good ──▶ failure ─┐
  *          └────── late tries given up ───────┘
  *
- * cancel  seeking ── undos found ──▶ cancelling ── code given up ──▶ ignoring
+ * cancel  seeking ─ seeking ended ─▶ cancelling ── code given up ──▶ ignoring
  *                                      ▲    │ code ended
  *                             wound up └─ closing
  * ```
@@ -23,17 +23,17 @@ export interface ExecutionState {
   readonly brake: 'none' | 'draining' | 'held' | 'leaving';
   /**
    * Why the attempt ends.
-   * - `cancel`: the run is executed again to undo its work. So steps that are not cancellable go on, and the code gets no
+   * - `undoing next`: a first cancel has come, so the run is executed again to undo its work. So steps that are not cancellable go on, and the code gets no
    *   failure while a step executes.
    * - `stopped`: the attempt was stopped in another way, and no step goes on.
    * - `failure`: the processor has failed for good, so the run may be undone next.
    */
-  readonly stop: 'none' | 'cancel' | 'stopped' | 'failure';
+  readonly stop: 'none' | 'undoing next' | 'stopped' | 'failure';
   /**
    * What becomes of the cancellable requests, if the run was cancelled before this execution began.
    * - `seeking`: they wait, and the run stays, because the code has yet to reach a step that must be undone.
    * - `cancelling`: they get the cancel, as soon as no step or call that is not cancellable is left.
-   * - `closing`: the processor has ended. They get the cancel only if it has got it, and no failure is stored.
+   * - `closing`: the processor has ended. They get the cancel only if the processor has already got it, and no failure is stored.
    * - `ignoring`: they wait for ever.
    */
   readonly cancel: 'none' | 'seeking' | 'cancelling' | 'closing' | 'ignoring';
@@ -51,7 +51,7 @@ export type ExecutionEvent =
   | 'returned'
   | 'failed for good'
   | 'late tries given up'
-  | 'undos found'
+  | 'seeking ended'
   | 'code given up'
   | 'code ended'
   | 'wound up';
@@ -74,16 +74,16 @@ export function nextState(state: ExecutionState, event: ExecutionEvent): Executi
     case 'leave':
       return { ...state, brake: 'leaving' };
     case 'first cancel':
-      return { ...state, stop: 'cancel' };
+      return { ...state, stop: 'undoing next' };
     case 'stop':
       return { ...state, stop: 'stopped' };
     case 'returned':
-      return stop === 'cancel' ? { ...state, stop: 'stopped' } : state;
+      return stop === 'undoing next' ? { ...state, stop: 'stopped' } : state;
     case 'failed for good':
       return stop === 'none' ? { ...state, stop: 'failure' } : state;
     case 'late tries given up':
       return stop === 'failure' ? { ...state, stop: 'none' } : state;
-    case 'undos found':
+    case 'seeking ended':
       return cancel === 'seeking' ? { ...state, cancel: 'cancelling' } : state;
     case 'code given up':
       return { ...state, cancel: 'ignoring' };
@@ -95,9 +95,9 @@ export function nextState(state: ExecutionState, event: ExecutionEvent): Executi
 }
 
 /** True if the attempt was stopped, so that no step begins. */
-export const isStopped = ({ stop }: ExecutionState): boolean => stop === 'cancel' || stop === 'stopped';
+export const isStopped = ({ stop }: ExecutionState): boolean => stop === 'undoing next' || stop === 'stopped';
 
 /** True if the run may be undone next, so that its end waits for the late tries of steps with an undo. */
-export const undoesNext = ({ stop }: ExecutionState): boolean => stop === 'cancel' || stop === 'failure';
+export const undoesNext = ({ stop }: ExecutionState): boolean => stop === 'undoing next' || stop === 'failure';
 
 export const mayLinger = ({ brake }: ExecutionState): boolean => brake === 'none' || brake === 'draining';

@@ -55,10 +55,10 @@ export class SlotTable<A extends Manner> {
     this.beginnings = new Beginnings(this.feed);
   }
 
-  /** See `Trail.asked` for `counts`. */
-  protected addRequest(name: string, kind: SlotKind, ask: A, counts: boolean): Slot<A> {
+  /** See `Trail.asked` for `isReaction`. */
+  protected addRequest(name: string, kind: SlotKind, ask: A, isReaction: boolean): Slot<A> {
     const slot = new Slot(name, kind, this.journal.steps.get(name), ask);
-    this.trail.asked(slot, counts);
+    this.trail.asked(slot, isReaction);
     if (slot.stored?.hasEnded) this.#finish(slot, slot.stored);
     else {
       if (slot.stored?.state === 'open') slot.state = 'open';

@@ -1,12 +1,10 @@
 /**
  * One request of the code, as `ExecutionCore` knows it. Only this folder changes a slot.
  *
- * ```
- *  new ── begins ──▶ executing ── its entry is queued ──▶ storing ──▶ open ── its wait is closed ──▶ done
- *  ▲ ▲ └ a cancel, or a mark ──────┼────────────────────────▲ │ └─────── a result or a failure ───────▲
- *  │ └────────── throttled ◀───────┘                          │     │
- *  └───────────────── the mark is stored, or the next try is due ───┘
- * ```
+ * - `new` becomes `executing` when it begins, or `storing` for its mark or its cancel.
+ * - `executing` becomes `storing` when its entry is queued, or `throttled`, or `done` with an unstored failure.
+ * - `storing` becomes `open` for a wait or a delay, `new` after a mark, or `done`.
+ * - `open` becomes `done`, or `new` when a step's next try is due.
  */
 import type { HeapEntry } from '../../../base/heap.js';
 import type { Step, ValuePlace } from '../../../model/journal/entry.js';

@@ -112,6 +112,7 @@ class AsyncContext(AsyncDriver):
         """Returns False if the run has passed this place under older code. The answer is stored."""
         return await self._on_loop(self._journal.patched(name))
 
+    @watched  # async only
     async def sleep(
         self, name: str, duration: Duration | datetime, *, cancellable: bool = True, catch_up: bool | None = None
     ) -> None:
