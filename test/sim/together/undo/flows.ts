@@ -79,7 +79,7 @@ class Execution {
   }
 
   async #payAndStay(): Promise<string[]> {
-    const [{ step, sleep, stableId }, { dice, stages, catches }] = [this.#context, this.#plan];
+    const [{ step, sleep, waitFor, stableId }, { dice, stages, catches }] = [this.#context, this.#plan];
     // Only a run with a stored step gets to catch its cancel.
     await step('open', () => {});
     try {
@@ -96,7 +96,12 @@ class Execution {
         const effect = this.#books.effects.get(stableId);
         if (effect !== undefined) effect.isUndone = true;
       };
-      if (error instanceof AttemptStopped) await step('refund', refund, { cancellable: catches === 'forgets' });
+      if (!(error instanceof AttemptStopped)) throw error;
+      const cancellable = catches === 'forgets';
+      const grace = dice.for('grace').pick('none', 'sleep', 'wait');
+      if (grace === 'sleep') await sleep('grace', 1_200, { cancellable });
+      if (grace === 'wait') await waitFor('returned', { timeoutMs: 1_200, cancellable });
+      await step('refund', refund, { cancellable });
       throw error;
     }
   }

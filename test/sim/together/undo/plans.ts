@@ -34,8 +34,8 @@ export interface Plan {
   /** A run without stages has no steps, and one effect. */
   readonly isPlain: boolean;
   /**
-   * Such a run has no undos. It pays, makes its one call, and refunds in a `catch`. If it `forgets` to make that
-   * step not cancellable, the refund is refused.
+   * Such a run has no undos. It pays, makes its one call, and refunds in a `catch`, perhaps after a sleep or a wait.
+   * If it `forgets` to give these `cancellable: false`, they are refused.
    */
   readonly catches?: 'refunds' | 'forgets';
   /** It restarts until it has done this many laps. */
