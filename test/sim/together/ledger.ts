@@ -126,7 +126,7 @@ export class Known {
   /** What was done to it, or was tried. */
   readonly actions: Feature[] = [];
   /** When its processor or a client first did each of these. */
-  readonly did: Map<'write' | 'undo' | 'fail' | 'return' | 'signal' | 'erase', number> = new Map();
+  readonly did: Map<'write' | 'undo' | 'fail' | 'tolerate' | 'return' | 'signal' | 'erase', number> = new Map();
 
   constructor(id: string, seenMs: number) {
     this.id = id;

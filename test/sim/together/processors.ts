@@ -231,6 +231,7 @@ class Execution {
       const all = Promise.all([nap, ...waits]);
       await (style === 'impatient' ? Promise.race([nap, all]) : all).catch((error: unknown) => {
         if (style === 'strict' || !(error instanceof StepFailed)) throw error;
+        run.did.set('tolerate', this.#ledger.nowMs);
       });
       if (!run.has('step retries')) this.#meetFate();
       await this.#step(context, 'confirm');

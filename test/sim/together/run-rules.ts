@@ -73,7 +73,9 @@ export function* checkUndoing(ledger: Ledger): Generator<string> {
           (child.above === run || (child.whole === run && child !== run)) &&
           (child.view?.isUndoIncomplete || ledger.mayBeErased(child)),
       );
-    if (run.view?.isUndoIncomplete && !isCutOff && !run.isDead && !inherits())
+    // The step after a caught failure may be a refund.
+    const isRefused = run.did.has('tolerate') && run.view?.error?.includes('"confirm"');
+    if (run.view?.isUndoIncomplete && !isCutOff && !run.isDead && !isRefused && !inherits())
       yield `undoing: nothing has cut off that of ${run}`;
     if (!run.isStopped || !run.did.has('write') || run.did.has('undo')) continue;
     const hasTried = ledger.works.some(({ call, what }) => call.run === run && what === 'undo');
