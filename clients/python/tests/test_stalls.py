@@ -11,9 +11,16 @@ from simulated import execute
 
 import taskd
 
+
+async def in_group(task: asyncio.Task[Any]) -> None:
+    async with asyncio.TaskGroup() as group:
+        group.create_task(asyncio.wait([task]))
+
+
 JOINS: dict[str, Callable[[asyncio.Task[Any]], Awaitable[Any]]] = {
     "await": lambda task: task,
     "gather": lambda task: asyncio.gather(task, asyncio.sleep(0.1)),
+    "group": in_group,
     "shield": asyncio.shield,
     "wait": lambda task: asyncio.wait([task]),
 }

@@ -108,9 +108,12 @@ export class Trail<V extends Visit = Visit> {
     this.#isOnNewWork = stored === undefined || stored.firstIndex >= this.#past.length;
     // A signal may overtake a timer, but no execution can have gone on from it before its entry existed.
     if (!this.#isOnNewWork) this.#reach = Math.max(this.#reach, stored!.hasSignal ? stored!.lastIndex : place);
+    // A note, or a wait that is not cancellable, may be part of the code's reaction to a failure.
+    const isInBetween =
+      stored?.isNote || (stored?.isUncancellable && (stored.kind === 'sleep' || stored.kind === 'waitFor'));
+    if (!isInBetween) this.#isAfterFailure = end === 'failed' && place >= this.latest;
     if (!visit.isCatchUp) this.latest = Math.max(this.latest, place);
     this.hasGotCancel ||= end === 'cancelled';
-    if (!stored?.isNote) this.#isAfterFailure = end === 'failed';
   }
 
   /**

@@ -415,7 +415,7 @@ export class Asks implements AskOwner {
     });
     ask.name = step.name!;
     ask.find = () => {
-      const found = this.#shared.core.numbered.wait(signals, about, number);
+      const found = this.#shared.core.numbered.wait(signals, about, number, ask.isCancellable);
       ask.storedSignals = found.signals;
       if (!isList && found.name !== signals) step.signalName = signals;
       return (step.name = found.name);
@@ -469,7 +469,7 @@ export class Asks implements AskOwner {
     if (slot.ask!.isRestart || !slot.mayUndoWork(slot.kind, slot.hasUndo)) return;
     const isRepeated =
       slot.end === 'cancelled' && !slot.unstoredEnd && slot.stored!.lastIndex < attempt.flow.start.length;
-    attempt.flow.noteRefusal(slot.kind, slot.name, isRepeated);
+    attempt.flow.noteRefusal(slot.kind, [slot.ask!.signals ?? slot.name].flat()[0]!, isRepeated);
   }
 
   awaitedChanged(ask: Ask, isAwaited: boolean): void {

@@ -49,6 +49,9 @@ export class ErrorClassifier<A extends Manner> {
     const members: unknown[] = thrown instanceof AggregateError ? [thrown.errors].flat() : [thrown];
     if (slot?.end === 'cancelled' && members.every((each) => this.#handed.get(each)?.end === 'cancelled'))
       return cancelled(failure as AttemptStopped);
+    // This step has failed before the cancel, so the code has not failed to undo anything.
+    if (this.#core.state.cancel !== 'none' && slot?.end === 'failed' && slot.ask!.isCancellable && !slot.follows)
+      return cancelled(new AttemptStopped('cancelled'));
     const { redoSteps, redoIfFailed } = toRedo(this.#core.trail, slot);
     const isRepeated = slot !== undefined && slot.end !== 'cancelled';
     // The next attempt would try a step with an unstored failure again, and may then end differently.

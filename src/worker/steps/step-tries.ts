@@ -229,6 +229,16 @@ export class StepTries {
       this.#core.store(slot, retryEntry({ delayMs: 0 }));
       return;
     }
+    // The step has awaited a branch that has got the cancel, and so would each further try.
+    if (
+      thrown instanceof AttemptStopped &&
+      !ask.isCancellable &&
+      !this.#core.isStopped &&
+      this.#core.trail.hasGotCancel
+    ) {
+      this.#core.store(slot, failure);
+      return;
+    }
     if (retry === undefined || isStopped || this.#shared.broken !== undefined) {
       unmark();
       this.failUnstored(slot, thrown, fields);

@@ -90,6 +90,44 @@ export const catches: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['charge', 'refund'], isUndoIncomplete: false },
   },
   {
+    name: 'the code can cancel a wait that is not cancellable',
+    code: [
+      { step: 'room', undo: {} },
+      ...order(delivery, [
+        { keep: 'parcel', promise: { waitFor: 'returned', cancellable: false } },
+        { sleep: 'limit', hours: 2, cancellable: false },
+        { stop: 'enough', kept: 'parcel' },
+        refund,
+      ]),
+    ],
+    events: [cancel],
+    expect: { state: 'CANCELLED', did: ['room', 'charge', 'refund', 'undo room'], got: { enough: true } },
+  },
+  {
+    name: 'waits that are not cancellable take a signal whose earlier waits have got the cancel',
+    code: order(delivery, [{ try: [delivery], catch: [{ waitFor: 'delivered', cancellable: false }, refund] }]),
+    events: [cancel, { hour: 2, signal: 'delivered' }],
+    expect: { state: 'CANCELLED', did: ['charge', 'refund'], got: { 'delivered #3': 'delivered' } },
+  },
+  {
+    name: 'a refund after a failure and a sleep that is not cancellable is named',
+    code: order(outOfStock, [{ sleep: 'settle', hours: 3, cancellable: false }, { step: 'refund' }]),
+    events: [{ waitingAt: 'settle', cancel: true }],
+    expect: { state: 'CANCELLED', left: ['refund'] },
+  },
+  {
+    name: 'a catch that has refunded, and rethrows a failure from before the cancel, leaves nothing',
+    code: order(outOfStock, [{ ...shaky, cancellable: false }]),
+    events: [{ waitingAt: 'refund', cancel: true }],
+    expect: { state: 'CANCELLED', did: ['charge', 'ship', 'refund', 'refund'], isUndoIncomplete: false },
+  },
+  {
+    name: 'a step is not named for the caught failure of another branch',
+    code: [{ all: [outOfStock, [{ step: 'pack' }, { step: 'weigh' }, { ...shaky, step: 'label' }]], settled: true }],
+    events: [{ waitingAt: 'label', cancel: true }],
+    expect: { state: 'CANCELLED', isUndoIncomplete: false },
+  },
+  {
     name: 'the sleep that gets the cancel does not count as refused',
     code: [{ step: 'charge' }, { sleep: 'settle', hours: 3 }],
     events: [{ during: 'charge', cancel: true }],

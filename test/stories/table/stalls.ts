@@ -31,6 +31,7 @@ export const stalls: readonly Story[] = [
   },
   {
     name: 'a step that is not cancellable fails if it awaits a helper that gets the cancel',
+    attempts: 5,
     code: report([logIn, load], { cancellable: false }),
     events: [cancel],
     expect: { state: 'DEAD', isUndoIncomplete: true },

@@ -121,9 +121,23 @@ class Branches:
 
     def has_lost(self, task: Task | None) -> bool:
         """True if the task belongs to a branch that consists only of a sleep or a wait, and that nothing awaits."""
-        if task in self._outlasting and task in self.tasks:
-            task = self.tasks[task].parent
-        return task is not None and _is_watched(task) and not self.is_awaited(task)
+        branch = task and self.owner_of(task)
+        return branch is not None and _is_watched(branch) and not self.is_awaited(branch)
+
+    def owner_of(self, task: Task) -> Task:
+        """Returns the branch for which `despite_groups` has made this task, or else the task."""
+        return (task in self._outlasting and task in self.tasks and self.tasks[task].parent) or task
+
+    def is_awaited_in_step(self, task: Task) -> bool:
+        """True if a task that a step's function has created awaits this branch, also through others."""
+        graph = asyncio.capture_call_graph(task, limit=0)
+        left = list(graph.awaited_by) if graph else []
+        while left:
+            if (each := left.pop()).future is not self.root:
+                if isinstance(each.future, asyncio.Task) and each.future not in self.tasks:
+                    return True
+                left += each.awaited_by
+        return False
 
     def are_endless(self, waiting: Collection[Task | None]) -> bool:
         """True if the processor can't go on before these branches do, and no timer of asyncio limits any of them."""

@@ -412,6 +412,8 @@ def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
         if journal.throttle:
             lease.error = journal.throttle.error
         return "suspensions", journal.suspension_fields()
+    if outcome and journal.is_old_failure(cause_of(outcome[1])):
+        outcome = None, None
     has_restarted = journal.has_called_restart and not lease.is_undoing
     if has_restarted and outcome and outcome[1] is None and not isinstance(outcome[0], Restart):
         outcome = (

@@ -428,8 +428,11 @@ class Journal:
         wait = await self._signal_waits.begin(signals, about := fields.get("about"))
         if isinstance(signals, str) and self._is_in_step():  # Each try of that step must come to the same entries.
             wait.found = signals, self._numbers.get(("waitFor", signals), 1)
-        signal, number = wait.found = wait.found or self._stored_waits.find(signals, about)
+        signal, number = wait.found = wait.found or self._stored_waits.find(
+            signals, about, lambda stored: not (cancellable and self._cancel.has_outlasted(stored))
+        )
         ask = self.ask("waitFor", list_entry(number) if signal is None else signal, cancellable, {}, catch_up=catch_up)
+        ask.signal = signals if isinstance(signals, str) else signals[0]
         if not cancellable:
             fields = fields | {"cancellable": False}
         if signal is not None:
@@ -446,6 +449,8 @@ class Journal:
             raise
         except Exception:
             self._signal_waits.end(wait)
+            if not ask.entry:
+                self._stored_waits.give_back(signal, number)
             raise
         finally:
             self.turns.leave(ask)
@@ -549,6 +554,10 @@ class Journal:
         if not self._trail.events or all(each["state"] != "failed" for each in list(self.turns.stored.values())):
             return thrown
         return {"trail": self._told_trail(), **thrown}
+
+    def is_old_failure(self, error: BaseException | None) -> bool:
+        """See `RunCancel.failed`."""
+        return bool(self._lease.run.get("isCancelled")) and self._cancel.is_old_failure(error)
 
     def success_fields(self) -> Json:
         """Returns the facts from which the server decides which signals are unread, and whether work is left."""
@@ -764,6 +773,8 @@ class Journal:
             if self._cancel.is_owed or not stored or is_run_cancel(stored):
                 cancel = next(filter(is_run_cancel, self.turns.stored.values()), {})
                 self._got(cancel.get("name", entry), cancel)
+                if stored and kind == "waitFor":
+                    self._used.add(entry)
                 raise self._cancel.give(ask)
         if entry in self._used:
             remedy = "steps and signals share their names, so choose another, or in a loop, put the item's id into it"
@@ -898,7 +909,8 @@ class Journal:
 
     def _handed(self, ask: Ask, stored: Json) -> Json:
         self._got(ask.entry, stored)
-        if not ask.is_note:
+        # A wait that is not cancellable belongs to the undoing that goes on after it.
+        if not (ask.is_note or (ask.is_wait and not ask.is_cancellable)):
             self._trail.work_ended(has_failed=stored["state"] == "failed")
         match stored["state"]:
             case "failed":
@@ -910,6 +922,7 @@ class Journal:
                     error = StepFailed(stored["name"], stored["error"], stored.get("child"))
                     error.__cause__ = cause
                 self._failures[id(error)] = error, ask.entry
+                self._cancel.failed(ask, error)
                 if stored.get("index", -1) >= self._lease.run.get("entries", 0):
                     self._warn_if_ignored(ask, cause)
                 raise error

@@ -4,7 +4,7 @@ widen a wait or remove a status, so their numbers alone don't tell which entry i
 
 import collections
 import itertools
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 
 from ._model import Json
 from ._turns import entry_name, list_entry
@@ -38,8 +38,10 @@ class StoredWaits:
         self._counts: collections.Counter[str | None] = collections.Counter()
         self._free: dict[str | None, int] = {}
 
-    def find(self, signals: str | Sequence[str], about: str | None) -> tuple[str | None, int]:
-        """Returns the oldest unclaimed wait that has this `about` and shares a signal, or else a free one.
+    def find(
+        self, signals: str | Sequence[str], about: str | None, fits: Callable[[Json], bool]
+    ) -> tuple[str | None, int]:
+        """Returns the oldest unclaimed wait that has this `about` and shares a signal, if it `fits`, or else a free one.
 
         It is given by its signal, or None for a list, and by its number.
         """
@@ -52,11 +54,16 @@ class StoredWaits:
         if not (wait and is_old and about is None and names.intersection(_signals_of(wait))):
             oldest = filter(None, (self._oldest(each, about) for each in names))
             wait = min(oldest, key=lambda each: each.get("index", 0), default=None)
-        if wait:
+        if wait and fits(wait):
             return None if "signals" in wait else wait["signal"], wait["number"]
         numbers = itertools.count(self._free.get(key, 0) + 1)
         self._free[key] = next(each for each in numbers if not self._is_taken(_entry(key, each)))
         return key, self._free[key]
+
+    def give_back(self, signal: str | None, number: int) -> None:
+        """The wait that `find` has given was refused, and stores nothing."""
+        if self._free.get(signal) == number:
+            self._free[signal] -= 1
 
     def _oldest(self, signal: str, about: str | None) -> Json | None:
         entries = self._by_signal[signal, about]

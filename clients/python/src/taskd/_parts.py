@@ -20,6 +20,7 @@ from ._turns import Ask, Turns
 @dataclass(eq=False)
 class OpenPart:
     ask: Ask
+    task: Task
     fields: Json
     """What a request needs to name a wait for signals."""
     is_cancelled: bool = False
@@ -47,12 +48,18 @@ class Parts:
         self._call_ended: asyncio.Future[None] | None = None
 
     def of_caller(self) -> OpenPart | None:
-        return self._open.get(cast(Task, asyncio.current_task()))
+        return self._open.get(self._branch)
+
+    @property
+    def _branch(self) -> Task:
+        return self._branches.owner_of(cast(Task, asyncio.current_task()))
 
     async def run(self, ask: Ask, work: Coroutine[Any, Any, Json], fields: Json) -> Json:
         """`work` begins or finds a part that has claimed its entry, and returns it as it has ended."""
-        task = cast(Task, asyncio.current_task())
-        part = self._open[task] = OpenPart(ask, fields, is_cancelled=task in self._wanted)
+        task = self._branch
+        part = self._open[task] = OpenPart(
+            ask, cast(Task, asyncio.current_task()), fields, is_cancelled=task in self._wanted
+        )
         self._wanted.discard(task)
         if ask.kind == "call" and task not in self._callers:
             self._forget_callers()
@@ -62,7 +69,7 @@ class Parts:
             if part.is_cancelled and self._may_stop(ask):
                 work.close()
                 return await self._store_cancel(part)
-            return await self._unless_cancelled(task, part, work)
+            return await self._unless_cancelled(part, work)
         except asyncio.CancelledError:
             if ask.kind == "call":
                 self.left_calls.append(ask)
@@ -80,17 +87,17 @@ class Parts:
             else:
                 self._unchecked.append(task)
 
-    async def _unless_cancelled(self, task: Task, part: OpenPart, work: Coroutine[Any, Any, Json]) -> Json:
+    async def _unless_cancelled(self, part: OpenPart, work: Coroutine[Any, Any, Json]) -> Json:
         try:
             return await work
         except asyncio.CancelledError:
-            if not part.is_interrupted or self._turns.is_stopping or getattr(task, "uncancel", int)() > 0:
+            if not part.is_interrupted or self._turns.is_stopping or getattr(part.task, "uncancel", int)() > 0:
                 raise
         return await self._store_cancel(part)
 
     def stopped(self) -> None:
         """The current branch gets `StepCancelled`."""
-        self._stopped.add(cast(Task, asyncio.current_task()))
+        self._stopped.add(self._branch)
 
     def _may_stop(self, ask: Ask) -> bool:
         return bool(self._turns.stored.get(ask.entry, {}).get("state", "waiting") == "waiting")
@@ -116,7 +123,7 @@ class Parts:
         elif not part.is_cancelled:
             part.is_cancelled, part.is_interrupted = True, self._may_stop(part.ask)
             if part.is_interrupted:
-                task.cancel()
+                part.task.cancel()
 
     async def calls_ended(self) -> None:
         """Waits for all calls that are not cancelled. Raises the first error of a caller that no code has looked at."""

@@ -21,6 +21,7 @@ class RunCancel:
 
     def __init__(self, lease: Lease, branches: Branches, trail: Trail) -> None:
         self._lease, self._branches, self._trail = lease, branches, trail
+        self._old_failures: list[BaseException] = []
         earlier = itertools.takewhile(lambda each: not is_run_cancel(each), lease.run.get("steps", ()))
         self._before = {each["name"] for each in earlier} if self.is_owed else set()
 
@@ -33,12 +34,26 @@ class RunCancel:
         """Each execution first gets the cancel at the same place: the requests that had not ended before it."""
         return self.is_owed and ask.is_cancellable and stored.get("name") not in self._before
 
+    def has_outlasted(self, stored: Json) -> bool:
+        """True if this has gone on after the cancel. No cancellable request can have stored it."""
+        return bool(self._lease.run.get("isCancelled")) and not (
+            stored["name"] in self._before or is_run_cancel(stored)
+        )
+
     def refuses(self, ask: Ask) -> bool:
         """For a request that is not stored."""
         run = self._lease.run
         if not (ask.is_cancellable and run.get("isCancelled")):
             return False
         return bool(ask.is_wait or ask.undo or self._lease.is_undoing or not run.get("beginsStepsAfterCancel"))
+
+    def failed(self, ask: Ask, error: Exception) -> None:
+        """The code gets a stored failure. If that is older than the cancel, raising it again fails no undoing."""
+        if ask.is_cancellable and ask.follows is None:
+            self._old_failures.append(error)
+
+    def is_old_failure(self, error: BaseException | None) -> bool:
+        return any(each is error for each in self._old_failures)
 
     async def pace(self) -> None:
         """Await this before a refusal, so that a loop which catches each one ends, and doesn't block the event loop."""
@@ -52,8 +67,8 @@ class RunCancel:
         if ask and not (self.dropped or ask.undo) and _may_undo_work(ask):
             cause = "the run is undoing its steps" if self._lease.is_undoing else "the run is cancelled"
             remedy = "if it helps to undo work, give it cancellable=False"
-            self._lease.warn(f'{ask.kind} "{ask.name}" was refused, because {cause}: {remedy}')
-            self.dropped = ask.name
+            self.dropped = ask.signal or ask.name
+            self._lease.warn(f'{ask.kind} "{self.dropped}" was refused, because {cause}: {remedy}')
         self._trail.reacts_to = "the cancel"
         self._branches.got_cancel()
         return Cancelled("the run was cancelled")

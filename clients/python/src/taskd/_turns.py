@@ -64,6 +64,8 @@ class Ask:
     """It may begin in the run's past: it has `catch_up`, or is nested, a status or a reply."""
     follows: Follows = None
     """What the code was reacting to when it asked."""
+    signal: str = ""
+    """For a wait: its first signal."""
     is_note: bool = False
     """It is a status, a reply or a time."""
     is_throttled: bool = False
@@ -113,6 +115,8 @@ class Turns:
         self._misfits: set[Ask] = set()
         """Those of `_parked` that wait for the code to fit its run."""
         self._stall_check: asyncio.TimerHandle | None = None
+        self._is_awaited_in_step = False
+        """As of the latest `_check_stall`."""
         self._is_held = self._has_ended = self._has_returned = False
         self.busy = self._pauses = 0
         self._idle: asyncio.Event | None = None
@@ -454,12 +458,15 @@ class Turns:
         if not self._is_leaving and (self._outcomes or self._beginners):
             return False
         waiting = {each.task for each in (*self._asks.values(), *self._cancels, *self._finishers) if each.turn}
-        if "at work" not in self._branches.states(waiting).values():
+        if self._is_awaited_in_step or "at work" not in self._branches.states(waiting).values():
             return True
-        if self._stall_check:
-            self._stall_check.cancel()
-        self._stall_check = self._lease.loop.call_later(_STALL_CHECK_SECONDS, self._plan)
+        self._stall_check = self._stall_check or self._lease.loop.call_later(_STALL_CHECK_SECONDS, self._check_stall)
         return False
+
+    def _check_stall(self) -> None:
+        blocked = (each.task for each in (*self._cancels, *self._parked) if each.task and each.turn)
+        self._stall_check, self._is_awaited_in_step = None, any(map(self._branches.is_awaited_in_step, blocked))
+        self._plan()
 
     def _has_code_ended(self) -> bool:
         return self._undoing is None or (self._undoing.has_code_ended and not self._awaits_code())

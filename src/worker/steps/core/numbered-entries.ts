@@ -14,6 +14,8 @@ interface StoredWait {
   readonly index: number;
   /** False if a library of 0.5.0 has stored it, which went only by its name. */
   readonly isFoundBySignal: boolean;
+  /** True if it began after the run's cancel. */
+  readonly isAfterCancel: boolean;
 }
 
 interface StoredStatus {
@@ -44,17 +46,26 @@ export class NumberedEntries {
       if (index >= length) break;
       if (stored.isStatus) this.#statuses.set(name, { index, value: stored.outcome!.value ?? new Uint8Array(0) });
       else if (isTimeName(name)) this.#times.set(name, index);
-      else if (signals !== undefined) this.#addWait(stored, signals);
+      else if (signals !== undefined) this.#addWait(stored, signals, journal.cancelId);
       else continue;
       this.#taken.add(name);
     }
   }
 
   #addWait(
-    { name, firstIndex: index, isChecked, isCatchUp }: StoredStep,
+    { name, firstId, firstIndex: index, isChecked, isCatchUp }: StoredStep,
     { names: signals, about }: AwaitedSignals,
+    cancelId: number,
   ): void {
-    const wait = { name, signals, about, index, isFoundBySignal: isChecked || isCatchUp };
+    const isAfterCancel = cancelId !== 0 && firstId > cancelId;
+    const wait = {
+      name,
+      signals,
+      about,
+      index,
+      isAfterCancel,
+      isFoundBySignal: isChecked || isCatchUp || isAfterCancel,
+    };
     this.#waits.set(name, wait);
     for (const address of signals.map((signal) => addressOf(signal, wait.about))) {
       if (this.#bySignal.get(address)?.waits.push(wait) === undefined)
@@ -64,12 +75,13 @@ export class NumberedEntries {
 
   /**
    * The oldest unmatched wait that has this `about` and shares one of the signals, or else a free name. `number` counts
-   * the execution's waits for this single signal, or those with a list.
+   * the execution's waits for this single signal, or those with a list. A cancellable wait can't have begun after the cancel.
    */
   wait(
     signals: string | readonly string[],
     about: string,
     number: number,
+    isCancellable: boolean,
   ): { name: string; signals?: readonly string[] } {
     const names = [signals].flat();
     const nameAt = (at: number): string => (typeof signals === 'string' ? waitName(signals, at) : listWaitName(at));
@@ -77,7 +89,7 @@ export class NumberedEntries {
     const isOldRule =
       named?.isFoundBySignal === false && named.about === about && named.signals.some((each) => names.includes(each));
     const stored = isOldRule ? named : this.#oldest(names.map((name) => addressOf(name, about)));
-    if (stored !== undefined) {
+    if (stored !== undefined && !(isCancellable && stored.isAfterCancel)) {
       this.#waits.delete(stored.name);
       return stored;
     }
