@@ -86,6 +86,8 @@ const ofRunsAndJobs = {
   batch: 'its batch at worker {worker}, which needs a slot, and waits up to {waitMs} ms for {size} runs[; {deadlock}]',
   freeSlot:
     'a free slot at [worker {worker}][one of {workers} workers]; {ready} runs are ready for {processor}[; worker {serialWorker} takes one run of a processor at a time][; {deadlock}]',
+  droppedField:
+    'a worker whose schema keeps the field {"field"}[ of the signal {"signal"}]; those that could take it would drop that field. Start or resume a worker of the newer release. After a rollback, the run goes on without the field once the newer workers have been gone for 30 s',
   otherSlot: 'a free slot at a worker other than {avoided|, and }[, and {more} more]',
 
   // Phrases in the sentences above.
@@ -102,6 +104,7 @@ const ofRunsAndJobs = {
   workerMismatch: "{worker}, whose code doesn't fit this run's steps",
   workerUnfit: '{worker}, which lacks something that this run needs',
   workerRefused: '{worker}, which has refused its arguments',
+  workerDrops: '{worker}, whose schema would drop one of its fields',
   workerFailed: '{worker}, where it has failed',
   workerFailing: '{worker}, which has failed {failures} attempts in a row',
   workerHeldBack: '{worker}, which is held back because it has failed {failures} attempts in a row',

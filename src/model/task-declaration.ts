@@ -28,16 +28,32 @@ function jsonSchemaOf(schema: unknown): string {
   }
 }
 
-/** Leaves out the schemas that are too large. Only people read them, so they must not keep a worker from starting. @internal */
+/** The text for `TaskDeclaration.signalSchemas`, or null if no signal has fields. */
+function signalSchemasOf(signals: object = {}): string | null {
+  const schemas = Object.entries(signals).map(([name, schema]) => [name, JSON.parse(jsonSchemaOf(schema) || 'null')]);
+  const withFields = schemas.filter(([, schema]) => mayHaveFields(schema));
+  return withFields.length === 0 ? null : JSON.stringify(Object.fromEntries(withFields));
+}
+
+const mayHaveFields = (schema: { readonly type?: unknown } | null): boolean =>
+  schema !== null && !['null', 'boolean', 'integer', 'number', 'string'].includes(schema.type as string);
+
+/** Leaves out the schemas that are too large, because they must not keep a worker from starting. @internal */
 export function withFittingSchemas(
   declarations: readonly taskd.TaskDeclaration.$Properties[],
 ): taskd.TaskDeclaration.$Properties[] {
   let leftBytes = allSchemasBytesMax;
   return declarations.map((declaration) => {
-    const bytes = Buffer.byteLength(declaration.schema ?? '');
-    if (bytes > Math.min(leftBytes, schemaBytesMax)) return { ...declaration, schema: '' };
-    leftBytes -= bytes;
-    return declaration;
+    let roomBytes = Math.min(leftBytes, schemaBytesMax);
+    const fits = (text: string | null | undefined): boolean => {
+      const bytes = Buffer.byteLength(text ?? '');
+      if (bytes > roomBytes) return false;
+      roomBytes -= bytes;
+      leftBytes -= bytes;
+      return true;
+    };
+    const fitting = fits(declaration.schema) ? declaration : { ...declaration, schema: '' };
+    return fits(declaration.signalSchemas) ? fitting : { ...fitting, signalSchemas: null };
   });
 }
 
@@ -65,6 +81,7 @@ export function declarationOf(task: DeclaredTask): taskd.TaskDeclaration.$Proper
     policy: policy ? { ...policy, ...(computed.includes('key') && { key: '' }) } : null,
     computed,
     schema: jsonSchemaOf(partsOf(task).processor['schema']),
+    signalSchemas: signalSchemasOf(signals),
     idempotencyKey: computed.includes('idempotencyKey') ? '' : idempotencyKey!,
     idempotencyMs: idempotencyKey ? record.idempotencyMs! : null,
     debounce: debounce ? { ...debounce, ...(computed.includes('debounce') && { key: '' }) } : null,

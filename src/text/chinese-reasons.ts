@@ -75,6 +75,8 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   batch: '执行器 {worker} 上的批次：它需要一个槽位，并且最多等待 {waitMs} 毫秒以凑满 {size} 个运行[；{deadlock}]',
   freeSlot:
     '[执行器 {worker} ][{workers} 个执行器中任意一个]的空闲槽位；{processor} 有 {ready} 个运行已就绪[；执行器 {serialWorker} 对每个任务定义一次只执行一个运行][；{deadlock}]',
+  droppedField:
+    'schema 会保留[信号 {"signal"} 的]字段 {"field"} 的执行器；现有的执行器都会丢弃该字段。请启动或恢复较新版本的执行器。如果是回滚，较新的执行器离线 30 秒后，此运行会丢弃该字段并继续',
   otherSlot: '其他执行器的空闲槽位，不使用 {avoided|、}[，以及另外 {more} 个]',
 
   needs: '任务定义 {processor}[、标签 {tags|、}][、ID {worker}]',
@@ -88,6 +90,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   workerMismatch: '{worker}（代码与此运行的步骤不符）',
   workerUnfit: '{worker}（缺少此运行所需的条件）',
   workerRefused: '{worker}（已拒绝此运行的参数）',
+  workerDrops: '{worker}（其 schema 会丢弃此运行的某个字段）',
   workerFailed: '{worker}（此运行曾在其上失败）',
   workerFailing: '{worker}（已连续失败 {failures} 次）',
   workerHeldBack: '{worker}（因连续失败 {failures} 次而被限制派发）',

@@ -19,6 +19,7 @@ import { Attempt } from './attempts/attempt.js';
 import { AttemptArtifacts } from './attempts/attempt-artifacts.js';
 import { type AttemptRules, AttemptRunner } from './attempts/attempt-runner.js';
 import { restorePayloads } from './attempts/dispatched-payloads.js';
+import { KeptFields } from './attempts/kept-fields.js';
 import { inFrames, reportsCountMax } from './attempts/report.js';
 import { RunLogs } from './attempts/run-logs.js';
 import { OwnThrottles } from './attempts/throttles.js';
@@ -122,6 +123,7 @@ export class LeaseDriver {
   readonly #shards: ShardDrivers<LeaseDriver>;
   readonly #home: HomeEvents | undefined;
   readonly #fallback: LogFallback;
+  readonly #kept: KeptFields;
   readonly #runner: AttemptRunner;
   readonly #steps: SessionSteps;
   readonly #output: SessionOutput;
@@ -157,7 +159,8 @@ export class LeaseDriver {
     this.#fallback = new LogFallback(link, this.core, events, options, checkWaits);
     const artifacts = new AttemptArtifacts(runtime, link.payloads, checkWaits);
     const signals = (): OwnerSession['signals'] => this.session.signals;
-    this.#runner = new AttemptRunner(runtime, this.core, events, artifacts, options, signals, (attempt) => {
+    const kept = (this.#kept = new KeptFields(options.declarations ?? [], options.codec));
+    this.#runner = new AttemptRunner(runtime, this.core, events, artifacts, kept, options, signals, (attempt) => {
       this.#throttles.reported(attempt);
       this.logs.noteFailure(attempt, options.workerId);
       this.logs.ended(attempt);
@@ -168,7 +171,7 @@ export class LeaseDriver {
       shards.inTurnAfter(this, wake);
     });
     const payments = (): PaymentChannel => shards.home.#openChannel();
-    this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options.codec, {
+    this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options.codec, kept, {
       needsSlot: (lease) => worker.state !== 'working' || this.#slots.isFull || lease.ownSlots?.isFull === true,
       awaitsInStep: (attempt, calls) => callers.awaits(attempt, calls),
       throttle: (attempt, budget, delayMs) => {
@@ -228,6 +231,7 @@ export class LeaseDriver {
         // because the owner may dispatch them again on that session.
         this.#returned = [];
         this.#preparer.sessionEnded();
+        kept.clear();
         for (const attempt of this.#begun.splice(0)) this.core.drop(attempt);
         options.sessionEnded?.((attempt) => this.#runner.withdraw(attempt));
         this.adopter?.sessionEnded();
@@ -417,6 +421,7 @@ export class LeaseDriver {
 
   #pushed(push: taskd.SessionPush, { shard }: AppLocation): void {
     const now = this.#clock.monotonicMs();
+    if (push.keptSchemas != null) this.#kept.told(push.keptSchemas as taskd.KeptSchemas);
     if (push.acknowledged.length > 0) this.core.acknowledged(push.acknowledged, push.acknowledgedOffset);
     // The owner also acknowledges the reports that other processes have appended.
     if (this.adopter !== undefined) for (const token of push.acknowledged) this.#runner.endedElsewhere(token);

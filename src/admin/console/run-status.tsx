@@ -178,6 +178,7 @@ function Help({ run, flow, onSignal, onChanged }: StatusProps): VNode {
 const workerCodes = [
   'noWorker', 'noRoutedWorker', 'noStepsWorker', 'noLibraryWorker', 'noBroadcastWorker', 'workerLacks', 'workersLack',
   'workersBlocked', 'workersReserved', 'suspect', 'strategy', 'slot', 'batch', 'freeSlot', 'otherSlot', 'workerPaused', 'workersPaused',
+  'droppedField',
 ];
 
 /** The page that shows the cause of a wait, if there is one. */

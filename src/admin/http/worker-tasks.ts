@@ -25,12 +25,22 @@ export const taskDeclaration: z.ZodType<object> = namedObject('TaskDeclaration',
     .array(z.string().min(1).max(stepNameLengthMax))
     .nullish()
     .describe('The names of the signals that the task takes. The server then refuses other names. Default: any name'),
-  schema: z.unknown().optional().describe('The JSON Schema of the arguments, for people. It is left out above 32 KiB'),
+  schema: z
+    .unknown()
+    .optional()
+    .describe(
+      "The JSON Schema of the arguments. The worker gets no run with a field that this schema drops and the current declaration's keeps. It is left out above 32 KiB",
+    ),
+  signalSchemas: z
+    .record(z.string(), z.unknown())
+    .nullish()
+    .describe('The same for the values of signals, by their names. They share the 32 KiB with "schema"'),
 });
 
 interface DeclarationBody {
   readonly computed?: readonly string[] | null;
   readonly schema?: unknown;
+  readonly signalSchemas?: object | null;
   readonly signals?: readonly string[] | null;
   readonly debounce?: object;
   readonly timeoutMs?: number | null;
@@ -48,7 +58,11 @@ export function checkedDeclarations(
   return Object.entries(tasks).map(([name, body]) => {
     const what = `task ${shown(name)}`;
     if (!processors.includes(name)) throw invalid(`"tasks" names the ${what}: add it to "processors"`);
-    const { computed, schema, signals, ...constant }: DeclarationBody = checked(taskDeclaration, body, what);
+    const { computed, schema, signalSchemas, signals, ...constant }: DeclarationBody = checked(
+      taskDeclaration,
+      body,
+      what,
+    );
     try {
       const settings: Record<string, unknown> = workOf(constant);
       for (const each of new Set(computed ?? [])) {
@@ -60,6 +74,7 @@ export function checkedDeclarations(
       return {
         ...declarationOf({ app, name, '~task': parts as object }),
         schema: schema == null ? '' : jsonText(schema),
+        ...(signalSchemas && { signalSchemas: jsonText(signalSchemas) }),
         ...declaredSignals(signals),
       };
     } catch (error) {

@@ -22,8 +22,10 @@ import type { PayingStep } from '../steps/journal-link.js';
 import type { WorkerEmitter } from '../worker-events.js';
 import type { Attempt } from './attempt.js';
 import type { AttemptArtifacts } from './attempt-artifacts.js';
+import type { KeptFields } from './kept-fields.js';
 import {
   detached,
+  droppedFieldReport,
   failureReport,
   handBackReport,
   originalOf,
@@ -59,10 +61,11 @@ export class AttemptRunner {
   readonly #ended: (attempt: Attempt) => void;
   readonly #signals: () => LoopSignals | undefined;
   readonly #timers: Timers;
+  readonly #kept: KeptFields;
   readonly #retryRule: RetryRule | undefined;
   #ruleWarnedMs = Number.NEGATIVE_INFINITY;
   readonly #kind: HandlerKind<Attempt> = {
-    call: (attempt) => (attempt.argumentsArtifact === '' ? attempt.call() : this.#loadAndCall(attempt)),
+    call: (attempt) => (attempt.argumentsArtifact === '' ? this.#call(attempt) : this.#loadAndCall(attempt)),
     returned: (attempt, value) => this.#returned(attempt, value),
     threw: (attempt, error) => this.#threw(attempt, error),
   };
@@ -73,12 +76,14 @@ export class AttemptRunner {
     core: LeaseCore<Attempt>,
     events: WorkerEmitter,
     artifacts: AttemptArtifacts,
+    kept: KeptFields,
     { retryRule }: AttemptRules,
     signals: () => LoopSignals | undefined,
     ended: (attempt: Attempt) => void,
   ) {
     this.#signals = signals;
     this.#retryRule = retryRule;
+    this.#kept = kept;
     this.artifacts = artifacts;
     this.#runtime = runtime;
     this.#core = core;
@@ -195,9 +200,15 @@ export class AttemptRunner {
 
   /**
    * Ends an attempt and sets its report. Also works for an attempt that never started. Returns false if the attempt
-   * already has a report.
+   * already has a report, or passes its run on instead.
    */
   finish(attempt: Attempt, report: Report): boolean {
+    if (attempt.droppedField === undefined) return this.#finish(attempt, report);
+    if (this.#finish(attempt, droppedFieldReport(attempt.droppedField))) this.#events.suspended(attempt);
+    return false;
+  }
+
+  #finish(attempt: Attempt, report: Report): boolean {
     const now = this.#runtime.clock.monotonicMs();
     const wasRunning = attempt.phase === LeasePhase.RUNNING;
     if (!this.#core.finish(attempt, now)) return false;
@@ -208,7 +219,7 @@ export class AttemptRunner {
     report.token = attempt.token;
     if (wasRunning) report.ranMs = Math.round(now - attempt.startedMs);
     const { accepted, refusedStep, leftOff } = attempt;
-    if (leftOff !== undefined) report.leftOff = leftOff;
+    if (leftOff !== undefined) report.leftOff = report.droppedField ? { underWay: leftOff.underWay ?? null } : leftOff;
     if (accepted !== undefined) report.accepted = accepted;
     if (refusedStep !== undefined) report.refusedStep = refusedStep;
     attempt.report = report;
@@ -224,15 +235,44 @@ export class AttemptRunner {
     attempt.timeout = this.#timers.after(leftMs, () => this.stop(attempt, 'timed-out'));
   }
 
+  /** Calls the processor, unless its schemas would drop a field of a stored value. */
+  #call(attempt: Attempt): unknown {
+    if (!this.#kept.concerns(attempt) || attempt.adoption?.earlier !== undefined) return attempt.call();
+    const dropped = this.#kept.inArguments(attempt);
+    if (dropped !== undefined) {
+      attempt.droppedField = dropped;
+      throw new ReportedFailure(droppedFieldReport(dropped));
+    }
+    return attempt.journalStart?.length && this.#kept.concernsSignal(attempt)
+      ? this.#readAndCall(attempt)
+      : attempt.call();
+  }
+
+  /** A read ends the attempt if a signal has such a field. */
+  async #readAndCall(attempt: Attempt): Promise<unknown> {
+    const { link, start } = attempt.flow;
+    for (let from = 0; from < start.length && attempt.stopped === undefined;) {
+      const { entries, refusal } = await link.read(from);
+      if (refusal !== undefined) break;
+      from += entries.length;
+    }
+    if (attempt.stopped !== undefined) throw attempt.stopped;
+    return await this.#callLater(attempt, () => attempt.call());
+  }
+
+  /** Tells the watchdog which attempt is called, outside the driver's start of runs. */
+  #callLater(attempt: Attempt, call: () => unknown): unknown {
+    const signals = this.#signals();
+    return signals === undefined ? call() : signals.callSingle(attempt.token, call);
+  }
+
   async #loadAndCall(attempt: Attempt): Promise<unknown> {
     const bytes = await this.artifacts.load(attempt);
     if (attempt.stopped !== undefined) throw attempt.stopped;
     attempt.setArguments(bytes);
     attempt.flow.usedArtifact(attempt.argumentsArtifact, attempt.artifactTrailer);
     this.#startTimeout(attempt);
-    const call = (): unknown => attempt.call();
-    const signals = this.#signals();
-    return await (signals === undefined ? call() : signals.callSingle(attempt.token, call));
+    return await this.#callLater(attempt, () => this.#call(attempt));
   }
 
   #returned(attempt: Attempt, value: unknown): void {

@@ -93,6 +93,8 @@ export class Attempt extends DispatchedLease {
   classes: Classes = noClasses;
   /** The schema has accepted the arguments unchanged, and the journal doesn't say so yet. */
   declare acceptsArguments?: true;
+  /** Set if the run must go to another worker. However the attempt then ends, this is its report. */
+  declare droppedField?: taskd.DroppedField.$Properties;
   /** Absent until the attempt calls `used`. */
   declare corrections?: Corrections;
 

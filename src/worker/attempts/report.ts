@@ -35,6 +35,14 @@ export function handBackReport(error: string): Report {
   return { outcome: taskd.Outcome.OUTCOME_ABANDONED, error, workerStops: true };
 }
 
+/** Returns the report of an attempt that passes its run on. */
+export function droppedFieldReport(droppedField: taskd.DroppedField.$Properties): Report {
+  const { field, signal } = droppedField;
+  const where = `the field ${shown(field)}${signal ? ` of the signal ${shown(signal)}` : ''}`;
+  const error = `the schema of this worker would drop ${where}, so the run goes to a worker that keeps it`;
+  return { outcome: taskd.Outcome.OUTCOME_FAILED, error, nonRetryable: true, refusesArguments: true, droppedField };
+}
+
 /** Returns the report of an attempt whose processor only waits. See `JournalLink.suspend`. */
 export function suspensionReport(knownEntries: number, isReady = false, awaited?: PayingStep): Report {
   const report: Report = { outcome: taskd.Outcome.OUTCOME_SUSPENDED, knownEntries, ...(isReady && { isReady }) };
@@ -231,6 +239,7 @@ function reportBytes(report: Report): number {
     (leftOff
       ? 4 * (leftOff.underWay?.length ?? 0) + 3 * ((leftOff.step?.length ?? 0) + (leftOff.missing?.length ?? 0))
       : 0) +
+    (report.droppedField ? 3 * (report.droppedField.field!.length + (report.droppedField.signal?.length ?? 0)) : 0) +
     (report.result?.length ?? 0) +
     (report.accepted?.defaults?.length ?? 0) +
     3 *

@@ -73,9 +73,9 @@ export class RunLogs implements LogSink {
    * the error of its last attempt. Call this before `ended`.
    */
   noteFailure(attempt: Attempt, workerId: string): void {
-    const { outcome, error } = attempt.report!;
+    const { outcome, error, droppedField } = attempt.report!;
     if (outcome !== taskd.Outcome.OUTCOME_FAILED && outcome !== taskd.Outcome.OUTCOME_TIMED_OUT) return;
-    const what = throttleOf(attempt.report!) === undefined ? 'failed' : 'was throttled';
+    const what = droppedField ? 'was passed on' : throttleOf(attempt.report!) ? 'was throttled' : 'failed';
     const text = `attempt ${attempt.attempt} ${what} on ${workerId}: ${withoutStack(error ?? '')}`;
     this.#add(attempt, { source: taskd.LogSource.LOG_SOURCE_STDERR, text });
   }

@@ -21,10 +21,12 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
 import type { Attempt } from '../attempts/attempt.js';
 import type { PayloadStore } from '../attempts/attempt-artifacts.js';
+import type { KeptFields } from '../attempts/kept-fields.js';
 import { isRunning, type LeaseCore } from '../lease-core.js';
 import type { OwnerSession } from '../owner-session.js';
 import { AttemptPayments } from '../payments/attempt-payments.js';
 import type { PaymentChannel } from '../payments/payment-channel.js';
+import { endsTry, hidden } from './hidden-signals.js';
 import type {
   JournalEntry,
   JournalLink,
@@ -127,6 +129,7 @@ export class SessionSteps implements StepHost<Attempt> {
   readonly #core: LeaseCore<Attempt>;
   readonly #session: () => OwnerSession;
   readonly #payloads: PayloadStore;
+  readonly #kept: KeptFields;
   readonly #events: StepEvents;
   readonly #wakes: Wakes;
   readonly #suspended: SuspendedRuns;
@@ -148,6 +151,7 @@ export class SessionSteps implements StepHost<Attempt> {
     session: () => OwnerSession,
     payloads: PayloadStore,
     codec: PayloadCodec | undefined,
+    kept: KeptFields,
     events: StepEvents,
   ) {
     this.clock = runtime.clock;
@@ -156,6 +160,7 @@ export class SessionSteps implements StepHost<Attempt> {
     this.#core = core;
     this.#session = session;
     this.#payloads = payloads;
+    this.#kept = kept;
     this.#events = events;
     this.#cache = ValueCache.of(runtime);
     this.#suspended = new SuspendedRuns(runtime.clock);
@@ -328,6 +333,7 @@ export class SessionSteps implements StepHost<Attempt> {
   async #isHeld(lease: Lease): Promise<boolean> {
     const { attempt, sequence } = lease;
     const { shard, run, token } = attempt;
+    if (attempt.droppedField !== undefined) return true;
     // A hold that comes meanwhile sets this again.
     delete attempt.isHeld;
     const asking = this.#connectionFor(lease)?.call(storeSteps, { shard, leases: [{ run, token, sequence }] });
@@ -340,6 +346,8 @@ export class SessionSteps implements StepHost<Attempt> {
 
   async #store(lease: Lease, given: readonly Step[]): Promise<StoreAnswer> {
     this.#stopLingering(lease.attempt);
+    if (lease.attempt.droppedField !== undefined && !given.every(endsTry))
+      return { indexes: [], ids: [], length: 0, refusal: this.#passOn(lease.attempt) };
     // A stored step is not executed again, so its output must be stored first.
     const refusal = lease.attempt.output && (await lease.attempt.output.link.flush()).refusal;
     if (refusal !== undefined) return { indexes: [], ids: [], length: 0, refusal };
@@ -501,6 +509,12 @@ export class SessionSteps implements StepHost<Attempt> {
         lease.types.read(step);
         return isLoadable(step) ? this.#valuesOf(lease).given(entry, from + i) : entry;
       });
+      if (this.#kept.concernsSignal(lease.attempt)) {
+        const index = await this.#hideDropped(lease, entries);
+        // The code can't get past a signal that earlier executions have had.
+        if (index >= 0 && from + index < lease.attempt.flow.start.length)
+          return { entries: [], length: 0, refusal: this.#passOn(lease.attempt) };
+      }
       if (entries.length > 0) this.#stopLingering(lease.attempt);
       lease.lastEntryMs = entries.at(-1)?.appendMs ?? lease.lastEntryMs;
       lease.known = Math.max(lease.known, from + entries.length);
@@ -509,6 +523,34 @@ export class SessionSteps implements StepHost<Attempt> {
     } catch (error) {
       return { entries: [], length: 0, refusal: refusalOf(error, unreadable) };
     }
+  }
+
+  /** Hides the signals from which the worker's schemas would drop a field. Returns the index of the first, or -1. */
+  async #hideDropped(lease: Lease, entries: JournalEntry[]): Promise<number> {
+    const { attempt } = lease;
+    let first = -1;
+    for (const [index, entry] of entries.entries()) {
+      const { kind, signalName, value } = entry.step;
+      if (kind !== taskd.StepKind.STEP_KIND_SIGNAL || !this.#kept.concernsSignal(attempt, signalName ?? '')) continue;
+      const payload = entry.leftOut ? await this.#valuesOf(lease).load(entry.leftOut) : value;
+      const dropped = payload && this.#kept.inSignal(attempt, signalName!, payload);
+      if (!dropped) continue;
+      entries[index] = hidden(entry);
+      if (first < 0) first = index;
+      attempt.droppedField ??= dropped;
+      lease.isLeaving = true;
+      void attempt.flow.hold();
+    }
+    return first;
+  }
+
+  /** Ends an attempt that has a `droppedField`, without waiting for its code. */
+  #passOn(attempt: Attempt): Refusal {
+    this.#handBack(attempt);
+    return {
+      code: ErrorCode.CONFLICT,
+      message: "the run goes to a worker whose schema keeps all of a signal's fields",
+    };
   }
 
   async #load(lease: Lease, place: ValuePlace): Promise<LoadedValue> {

@@ -77,7 +77,7 @@ export class TestCluster implements AttemptParts {
     const declared = declaredTasks(options);
     const declarations = remote?.declarations ?? declared.map(declarationOf);
     const tasks = declarations.map(
-      (each) => new taskd.TaskDeclaration({ ...withTestedSettings(each, true), schema: '' }),
+      (each) => new taskd.TaskDeclaration({ ...withTestedSettings(each, true), schema: '', signalSchemas: null }),
     );
     const batches = batch ? [{ ...batch, processor: ownProcessor }] : [];
     this.shard = new MemoryShard(remote?.startMs ?? this.clock.wallMs(), { processors, batches, tasks }, (effect) =>

@@ -38,8 +38,11 @@ def with_fitting_schemas(declarations: Mapping[str, Json]) -> Json:
     """Leaves out the schemas that would make the login too large. The order of imports must not decide which."""
     left, fitting = _ALL_SCHEMAS_BYTES_MAX, {}
     for name, declaration in sorted(declarations.items()):
-        size = len(json.dumps(declaration.get("schema"), separators=(",", ":")))
-        fits = size <= min(left, _SCHEMA_BYTES_MAX)
-        left -= size if fits else 0
-        fitting[name] = {field: each for field, each in declaration.items() if fits or field != "schema"}
+        room, fitting[name] = min(left, _SCHEMA_BYTES_MAX), dict(declaration)
+        for field in ("schema", "signalSchemas"):
+            size = len(json.dumps(declaration[field], separators=(",", ":"))) if field in declaration else 0
+            if size > room:
+                del fitting[name][field]
+            else:
+                room, left = room - size, left - size
     return fitting

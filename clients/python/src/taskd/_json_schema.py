@@ -1,9 +1,12 @@
-"""Describes the arguments of a task as JSON Schema. Only people read it, so what can't be described is any value.
+"""Describes the arguments and signals of a task as JSON Schema. What can't be described is any value.
+
+The server reads which fields a schema keeps: see src/model/dropped-field.ts.
 
 The schema is a part of the task's declaration, and a different declaration counts as a new release. So it must be the
 same in each process: it has no defaults and no examples, which may be times or random, and no order that a set decides.
 """
 
+import functools
 import json
 import warnings
 from collections.abc import Callable, Mapping, Sequence
@@ -33,7 +36,8 @@ class Schemas:
         try:
             with warnings.catch_warnings():
                 warnings.simplefilter("ignore")
-                schema: Json = _stable(pydantic.TypeAdapter(annotation).json_schema(by_alias=False))
+                adapter = pydantic.TypeAdapter(annotation)
+                schema: Json = _stable(adapter.json_schema(by_alias=False, schema_generator=_generator()))
             json.dumps(schema, allow_nan=False)
         except Exception:
             return {}
@@ -57,6 +61,50 @@ class Schemas:
 
     def whole(self, schema: Json) -> Json:
         return {**schema, "$defs": self._definitions} if self._definitions else schema
+
+
+def has_fields(schema: Json) -> bool:
+    """True if the schema may describe a class, or a union of classes."""
+    return any(keyword in schema for keyword in ("properties", "$ref", "anyOf", "oneOf"))
+
+
+def signal_schemas(annotations: Mapping[str, Any]) -> Json:
+    """Returns the schemas of the signals whose values may have fields."""
+    found: Json = {}
+    for name, annotation in annotations.items():
+        if annotation not in (None, type(None), *_SIMPLE):
+            schemas = Schemas()
+            found[name] = schemas.whole(schemas.of(annotation))
+    return found
+
+
+@functools.cache
+def _generator() -> Any:
+    """Returns a generator that lists the aliases of each field, because a value may have them instead of its name."""
+    from pydantic.json_schema import GenerateJsonSchema
+
+    def with_aliases(described: Json, field: Any) -> Json:
+        names = {*_first_keys(field.get("validation_alias")), *_first_keys(field.get("serialization_alias"))}
+        return {**described, "x-aliases": sorted(names)} if names else described
+
+    class Generator(GenerateJsonSchema):
+        def model_field_schema(self, schema: Any) -> Json:
+            return with_aliases(super().model_field_schema(schema), schema)
+
+        def dataclass_field_schema(self, schema: Any) -> Json:
+            return with_aliases(super().dataclass_field_schema(schema), schema)
+
+        def typed_dict_field_schema(self, schema: Any) -> Json:
+            return with_aliases(super().typed_dict_field_schema(schema), schema)
+
+    return Generator
+
+
+def _first_keys(alias: Any) -> list[str]:
+    """An alias is a name, a path, or a list of paths."""
+    if not isinstance(alias, list):
+        return [alias] if alias else []
+    return [path[0] for path in alias] if isinstance(alias[0], list) else alias[:1]
 
 
 def _stable(schema: Any) -> Any:

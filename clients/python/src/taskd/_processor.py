@@ -24,7 +24,7 @@ from ._annotations import evaluated, locals_around, result_type, signature_of
 from ._batch import Batch
 from ._client import AsyncClient, Client
 from ._errors import InvalidRequest
-from ._json_schema import Schemas
+from ._json_schema import Schemas, has_fields
 from ._model import Duration, JobOptions, Json, RunOptions, with_defaults
 from ._packing import pack
 from ._payloads import Lost, Payload, not_arrived
@@ -293,7 +293,10 @@ class _Signature:
         if hasattr(self._function, "__wrapped__"):
             return None
         schemas = Schemas()
-        return schemas.whole(schemas.of_keywords(self._all, self._written_type))
+        schema = schemas.of_keywords(self._all, self._written_type)
+        if len(self._all) == 1 and schema["required"] and has_fields(only := schema["properties"][self._all[0].name]):
+            schema["x-alternative"] = only  # See `_is_one_value`.
+        return schemas.whole(schema)
 
     def result_of(self, payload: Payload) -> Any:
         return self._result_converter.convert(self._readable(payload).where("lost"), self.result_type(), "the result")

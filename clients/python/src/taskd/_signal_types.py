@@ -3,6 +3,7 @@
 The rules are those of src/model/task-signals.ts.
 """
 
+import contextlib
 import difflib
 import reprlib
 from collections.abc import Callable, Mapping
@@ -49,6 +50,14 @@ class SignalTypes:
     @property
     def names(self) -> list[str]:
         return sorted(self._written)
+
+    def annotations(self) -> dict[str, Any]:
+        """Leaves out a type that can't be evaluated yet. The first use of its signal reports that."""
+        found = {}
+        for name in self.names:
+            with contextlib.suppress(Exception):
+                found[name] = evaluated(self._written[name], self._function, self._names)
+        return found
 
     def check_name(self, name: str) -> None:
         if name not in self._written:

@@ -14,6 +14,7 @@ from ._answers import SentSignal
 from ._batch import Batch, checked_batch
 from ._declarations import declaration_of
 from ._errors import InvalidRequest
+from ._json_schema import signal_schemas
 from ._model import (
     RUN_OVERLAPS,
     SCHEDULES,
@@ -253,7 +254,10 @@ class Task[**P, R](Processor[P, R]):
     def _declared(self) -> Json:
         """Returns the declaration for the worker's login."""
         declaration = declaration_of(self._app, self.name, self._of_run, self._signature.schema())
-        return declaration if self._signals is None else {**declaration, "signals": self._signals.names}
+        if self._signals is None:
+            return declaration
+        schemas = signal_schemas(self._signals.annotations())
+        return declaration | {"signals": self._signals.names} | ({"signalSchemas": schemas} if schemas else {})
 
     def _run_options(self, arguments: Any, options: Mapping[str, Any]) -> Any:
         arguments, bound = self._carried(arguments)

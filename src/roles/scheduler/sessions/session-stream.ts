@@ -74,6 +74,7 @@ export class SessionStream {
   #awaited: number[] = [];
   #payments: taskd.PaymentAnswer.$Properties[] = [];
   #preparations: taskd.Preparation.$Properties[] = [];
+  readonly #keptSchemas: taskd.KeptSchemas.$Properties[] = [];
   #acknowledged: number[] = [];
   #acknowledgedOffset = 0;
   #pings: WaitingPing[] = [];
@@ -104,7 +105,8 @@ export class SessionStream {
   /** True if messages other than acknowledgements are waiting to be sent. */
   get isUrgent(): boolean {
     const tokens = this.#cancels.length + this.#begun.length + this.#held.length + this.#awaited.length;
-    return this.#dispatches.length + this.#payments.length + this.#preparations.length + tokens > 0 || this.#mustRecall;
+    const others = this.#payments.length + this.#preparations.length + this.#keptSchemas.length;
+    return this.#dispatches.length + others + tokens > 0 || this.#mustRecall;
   }
 
   /** Converts `dispatch.startByMs` from our monotonic clock to the worker's. */
@@ -151,6 +153,10 @@ export class SessionStream {
     this.#preparations.push(withArgumentsDetached(request));
   }
 
+  keep(schemas: taskd.KeptSchemas.$Properties): void {
+    this.#keptSchemas.push(schemas);
+  }
+
   /** Makes the worker open a new session. Waiting dispatches are dropped, because its claim decides on their leases. */
   recall(): void {
     this.#mustRecall = true;
@@ -185,8 +191,8 @@ export class SessionStream {
   }
 
   claimed({ epoch, kept, held }: Extract<Effect, { kind: 'claimed' }>, skipsTime: boolean): void {
-    // Adopted attempts must arrive before the answer.
-    if (this.#dispatches.length > 0) this.flush();
+    // Adopted attempts and schemas must arrive before the answer.
+    if (this.#dispatches.length + this.#keptSchemas.length > 0) this.flush();
     this.#claim?.reply({
       epoch,
       kept: [...kept],
@@ -206,6 +212,9 @@ export class SessionStream {
   flush(): void {
     if (this.#isWaiting || this.#isOver) return;
     const hasDispatches = this.#dispatches.length > 0;
+    // They may be large, and must come before the runs that they apply to.
+    for (; this.#keptSchemas.length > 0; this.#keptSchemas.shift())
+      if (!this.#push({ keptSchemas: this.#keptSchemas[0]! })) return;
     while (this.#acknowledged.length > 0 || this.isUrgent) {
       const taken = this.#fitting();
       const isLast = taken === this.#dispatches.length;
@@ -228,14 +237,7 @@ export class SessionStream {
         readOffset: this.#lastRead.offset,
         readAppendMs: this.#lastRead.appendMs,
       };
-      if (!this.#stream.push(push)) {
-        this.#isWaiting = true;
-        this.#stream.onWritable(() => {
-          this.#isWaiting = false;
-          this.flush();
-        });
-        return;
-      }
+      if (!this.#push(push)) return;
       this.#dispatches = isLast ? [] : this.#dispatches.slice(taken);
       if (isLast) {
         this.#cancels = [];
@@ -250,6 +252,17 @@ export class SessionStream {
       this.#mustRecall = false;
     }
     if (hasDispatches) this.#stream.flush();
+  }
+
+  /** Returns false if the stream has no room. It is flushed again when it has. */
+  #push(push: taskd.SessionPush.$Properties): boolean {
+    if (this.#stream.push(push)) return true;
+    this.#isWaiting = true;
+    this.#stream.onWritable(() => {
+      this.#isWaiting = false;
+      this.flush();
+    });
+    return false;
   }
 
   #fittingPreparations(): taskd.Preparation.$Properties[] {

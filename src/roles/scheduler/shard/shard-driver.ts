@@ -770,6 +770,9 @@ export class ShardDriver {
         if (session !== undefined) this.#sender.awaited(session, effect.token);
         break;
       }
+      case 'keptSchemas':
+        this.sessions.touch(effect.sessionId)?.keep(effect.kept);
+        break;
       case 'payment':
         this.sessions.touch(effect.sessionId)?.answerPayment(effect.answer);
         break;

@@ -9,6 +9,8 @@
  * 3. Not a worker on which the run has failed; with a sticky strategy, failed twice. If all others are busy, the run
  *    waits `patienceMs` for them, and the runs behind it go first.
  *
+ * A run never goes to a worker that would drop one of its fields, even if no other is left: see dropped-fields.ts.
+ *
  * A failed try of a step counts like a failed attempt.
  *
  * None of this is in the log. It only guides the owner's choice of a worker.
@@ -24,6 +26,7 @@ import { isSticky, type Router } from '../routing/router.js';
 import type { Report, Session, SessionFilter } from '../sessions/session.js';
 import type { SessionTable } from '../sessions/session-table.js';
 import type { Standing } from '../sessions/standing.js';
+import { DroppedFields, type KeeperSource } from './dropped-fields.js';
 import type { Mismatches } from './mismatches.js';
 import { Refusals, type RefusalsOwner } from './refusals.js';
 import { type Failures, RunFailures } from './run-failures.js';
@@ -53,6 +56,7 @@ interface AvoidanceOwner extends RefusalsOwner {
   readonly router: Router;
   readonly effects: EffectQueue;
   readonly mismatches: Mismatches;
+  readonly declarations: RefusalsOwner['declarations'] & { readonly keepers: KeeperSource };
 }
 
 export class Avoidance {
@@ -63,6 +67,7 @@ export class Avoidance {
   readonly #router: Router;
   readonly #failures: RunFailures;
   readonly #mismatches: Mismatches;
+  readonly #dropped: DroppedFields;
 
   constructor(state: State, owner: AvoidanceOwner) {
     this.#mismatches = owner.mismatches;
@@ -71,6 +76,7 @@ export class Avoidance {
     this.#sessions = sessions;
     this.#router = router;
     this.#failures = new RunFailures(state);
+    this.#dropped = new DroppedFields(state, owner.declarations.keepers);
     this.refusals = new Refusals(state, owner, this.#failures);
     this.health = new WorkerHealth(state, sessions, effects);
   }
@@ -82,6 +88,7 @@ export class Avoidance {
     const { runs, queues } = this.#state;
     const queue = queues.of(row);
     if (report.unfit !== true) session.lacks?.found(queue.processor);
+    if (report.droppedField != null) this.#dropped.reported(row, session, report.droppedField);
     // Bad arguments and signals say nothing about a worker's health.
     if (report.refusesArguments === true || report.leftOff?.refusedSignal?.isFinal === false) return;
     if (report.unfit !== true) this.refusals.forget(row);
@@ -139,6 +146,7 @@ export class Avoidance {
   ended(row: number): void {
     this.refusals.forget(row);
     this.#mismatches.forget(row);
+    this.#dropped.forget(row);
     this.#failures.ended(row);
   }
 
@@ -146,7 +154,8 @@ export class Avoidance {
 
   /** False if the run may go to any worker of its queue, as nearly all runs may. */
   applies(queue: ReadyQueue, row: number): boolean {
-    return (this.health.isProbing(queue) || this.#hasPast(row)) && !queue.route?.worker;
+    if (queue.route?.worker) return this.#dropped.takersOf(row) !== undefined;
+    return this.health.isProbing(queue) || this.#hasPast(row);
   }
 
   #hasPast(row: number): boolean {
@@ -155,7 +164,7 @@ export class Avoidance {
 
   /** True if the run may wait for certain workers without a limit. */
   #isChoosy(row: number): boolean {
-    return this.refusals.has(row) || this.#mismatches.has(row);
+    return this.refusals.has(row) || this.#mismatches.has(row) || this.#dropped.takersOf(row) !== undefined;
   }
 
   /** True if a leased run, one of whose steps has just failed a try, prefers another worker for the next try. */
@@ -171,9 +180,7 @@ export class Avoidance {
     const { runs } = this.#state;
     const router = this.#router;
     if (!router.hasFree(queue, monoMs)) return undefined;
-    let search: ReturnType<Refusals['search']> | undefined;
-    const takersOf = (row: number): SessionFilter | undefined =>
-      this.refusals.has(row) ? (search ??= this.refusals.search(queue))(row) : this.#mismatches.takersOf(queue, row);
+    const takersOf = this.#search(queue);
     const tryRun = (row: number, patience: 'patient' | 'impatient'): Placed | undefined => {
       const among = this.#narrow(queue, row, patience, monoMs, takersOf(row));
       const session = router.pick(queue, row, monoMs, among);
@@ -196,9 +203,21 @@ export class Avoidance {
     return undefined;
   }
 
+  /** Returns a function that gives the only workers that may get a run of this queue, or undefined if all may. */
+  #search(queue: ReadyQueue): (row: number) => SessionFilter | undefined {
+    let search: ReturnType<Refusals['search']> | undefined;
+    return (row) => {
+      const keeping = this.#dropped.takersOf(row);
+      const fitting = this.refusals.has(row)
+        ? (search ??= this.refusals.search(queue))(row)
+        : this.#mismatches.takersOf(queue, row);
+      return keeping && fitting ? both(keeping, fitting) : (keeping ?? fitting);
+    };
+  }
+
   /** The workers that may get this run now, busy or not. */
   workersFor(queue: ReadyQueue, row: number, monoMs: number): SessionFilter {
-    const takers = this.refusals.has(row) ? this.refusals.search(queue)(row) : this.#mismatches.takersOf(queue, row);
+    const takers = this.#search(queue)(row);
     return this.#router.restrict(queue, this.#narrow(queue, row, 'patient', monoMs, takers));
   }
 
@@ -212,9 +231,12 @@ export class Avoidance {
     const workers = this.#router.responsive(queue, monoMs);
     const failures = this.#failures.of(row);
     const mayFit = this.#mismatches.takersOf(queue, row);
+    const keeps = this.#dropped.takersOf(row);
+    if (keeps !== undefined && !workers.some(keeps)) return this.#dropped.waitReason(row);
     const avoided = workers.flatMap((session): OwnReason | [] => {
       const worker = session.info.workerId;
       const standing = this.#standingFor(session, queue, failures);
+      if (keeps?.(session) === false) return { code: 'workerDrops', worker };
       if (this.refusals.hasRefused(row, session.info)) return { code: 'workerRefused', worker };
       if (mayFit?.(session) === false) return { code: 'workerMismatch', worker };
       if (failures?.unfit.includes(worker)) return { code: 'workerUnfit', worker };

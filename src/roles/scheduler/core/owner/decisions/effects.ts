@@ -45,6 +45,7 @@ export type Effect =
   | { readonly kind: 'hold'; readonly sessionId: number; readonly token: number }
   /** Other runs wait for a limit that this lease holds. See `SessionPush.awaited`. */
   | { readonly kind: 'awaited'; readonly sessionId: number; readonly token: number }
+  | { readonly kind: 'keptSchemas'; readonly sessionId: number; readonly kept: taskd.KeptSchemas.$Properties }
   | { readonly kind: 'payment'; readonly sessionId: number; readonly answer: taskd.PaymentAnswer.$Properties }
   /** Our Acquire record was read back from the log and is valid, so this process owns the shard. */
   | { readonly kind: 'active'; readonly epoch: number }

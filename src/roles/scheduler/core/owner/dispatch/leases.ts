@@ -377,7 +377,8 @@ export class Leases {
     const isLeased = row !== 0 && runs.isLeased(row) && runs.lease.get(row) === report.token;
     const isNew = isLeased && this.#owner.isActive && this.#isInApp(row, session) && !this.#reports.has(row);
     const signal = report.leftOff?.refusedSignal;
-    const isLast = isNew && !this.#owner.avoidance.refusals.passOn(row, session, signal?.wait ?? 0);
+    const isLast =
+      isNew && report.droppedField == null && !this.#owner.avoidance.refusals.passOn(row, session, signal?.wait ?? 0);
     if (signal == null) return isLast ? { ...report, refusesArguments: false } : report;
     return { ...report, leftOff: { ...report.leftOff, refusedSignal: { ...signal, isFinal: isLast } } };
   }

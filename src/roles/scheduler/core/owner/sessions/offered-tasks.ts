@@ -56,7 +56,7 @@ const sizeOf = (declaration: taskd.TaskDeclaration): number =>
   taskd.TaskDeclaration.encode(storedPart(declaration)).len;
 
 function declarationProblem(declaration: taskd.TaskDeclaration): string {
-  const { name, retry, timeoutMs, priority, policy, computed, schema, signals, job } = declaration;
+  const { name, retry, timeoutMs, priority, policy, computed, schema, signalSchemas, signals, job } = declaration;
   if (job != null && (job.name !== name || job.processor !== name))
     return "its job must have the task's name, and the task as its processor";
   const bytes = sizeOf(declaration);
@@ -69,6 +69,7 @@ function declarationProblem(declaration: taskd.TaskDeclaration): string {
   if (priority > priorityMax) return `the priority is ${priority}; at most ${priorityMax} is allowed`;
   if (policy?.map) return "a task can't be a map: call runs.map with it";
   if (withoutVarying(schema) === undefined) return 'its schema is not JSON: send a JSON Schema, or none';
+  if (withoutVarying(signalSchemas) === undefined) return 'the schemas of its signals are not JSON: send JSON, or none';
   // A computed key satisfies the settings that need a key.
   const key = computed.includes('key') ? 'key' : (policy?.key ?? '');
   const { problem } = runSpec(taskd.RetryPolicy.encode(retry ?? {}).finish(), timeoutMs);
@@ -92,7 +93,8 @@ function withoutVarying(schema: string): string | undefined {
 function hashOf(declaration: taskd.TaskDeclaration): string {
   const { schema, job, argumentsDigest } = declaration;
   const stableJob = job && withSortedTags(argumentsDigest.length > 0 ? { ...job, arguments: null } : job);
-  const stable = withSortedTags({ ...declaration, schema: withoutVarying(schema)!, job: stableJob ?? null });
+  const schemas = { schema: withoutVarying(schema)!, signalSchemas: withoutVarying(declaration.signalSchemas) || null };
+  const stable = withSortedTags({ ...declaration, ...schemas, job: stableJob ?? null });
   const bytes = taskd.TaskDeclaration.encode(stable).finish();
   return Buffer.from(digestOf(bytes)).toString('hex', 0, 8);
 }

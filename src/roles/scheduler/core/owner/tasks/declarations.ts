@@ -6,6 +6,7 @@ import type { BatchDecider } from '../jobs/batch-decider.js';
 import type { Session, SessionInfo } from '../sessions/session.js';
 import type { Owner } from '../shared/owner.js';
 import { Elections } from './elections.js';
+import { Keepers } from './keepers.js';
 import { SetOffice } from './set-office.js';
 import { type HomeTasks, TaskCopies } from './task-copies.js';
 import { TaskOffice } from './task-office.js';
@@ -18,6 +19,7 @@ type Tasks = NonNullable<SessionInfo['tasks']>;
 export class Declarations {
   readonly sets: SetOffice;
   readonly schedules: TaskSchedules;
+  readonly keepers: Keepers;
   readonly #state: ShardState;
   readonly #tasks: Elections<taskd.TaskDeclaration>;
   readonly #copies: TaskCopies;
@@ -33,6 +35,7 @@ export class Declarations {
     this.schedules = new TaskSchedules(state, owner, batches, this.sets.decidesFor);
     this.#copies = new TaskCopies(state, owner, homeTasks);
     this.#signals = new WorkerSignals(state, owner, this.#tasks);
+    this.keepers = new Keepers(state, owner, this.#tasks);
   }
 
   activate(): void {
@@ -84,6 +87,7 @@ export class Declarations {
     if (this.#state.tasks.ofApp(appId).size > 0) this.#tasks.review(appId);
     this.#copies.review(appId);
     this.#signals.review(appId);
+    this.keepers.joined(session);
   }
 
   /** Call this when a worker drains, and when its session ends. */
@@ -91,6 +95,7 @@ export class Declarations {
     this.#tasks.left(session);
     this.sets.left(session);
     this.#signals.review(session.info.appId);
+    this.keepers.review(session.info.appId);
   }
 
   /** True if the session's claim must wait, because a declaration of its worker is about to become current. */
@@ -126,6 +131,7 @@ export class Declarations {
     this.sets.decide();
     this.schedules.decide();
     this.#copies.decide();
+    this.keepers.decide();
   }
 
   /** Call this when a TaskDeclared of this epoch is read back. */
@@ -133,6 +139,7 @@ export class Declarations {
     const { appId, name, copyOf, ofWorkers } = message;
     this.#signals.settled(message);
     if (ofWorkers != null) return;
+    this.keepers.review(appId);
     if (copyOf == null) this.#tasks.settled(appId, name);
     else this.#copies.settled(appId);
   }
@@ -148,6 +155,7 @@ export class Declarations {
     this.#tasks.forgotten(appId);
     this.sets.appDeleted(appId);
     this.schedules.appDeleted(appId);
+    this.keepers.appDeleted(appId);
     this.#copies.review(appId);
   }
 }

@@ -136,6 +136,12 @@ export class Elections<Declaration> {
     );
   }
 
+  /** Until when a worker with this declaration is expected back. Infinite while one is connected. Monotonic clock. */
+  expectedUntilMs(appId: number, name: string, hash: string): number {
+    const { workers, leftMs } = this.#seats.get(appId)?.get(name)?.candidates.get(hash) ?? newCandidate;
+    return workers > 0 ? Number.POSITIVE_INFINITY : leftMs + absenceMs;
+  }
+
   /** The declarations that connected workers have, lowest rank first. */
   connected(appId: number, name: string): Offered<Declaration>[] {
     return this.#candidatesOf(appId, name)

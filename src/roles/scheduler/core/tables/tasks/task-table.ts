@@ -21,6 +21,8 @@ export class TaskEntry extends Ranks<taskd.TaskDeclaration> {
    * with it. Otherwise 0, or no entry.
    */
   removedAt: readonly number[] = [];
+  /** True if `current` has returned, as in a rollback. No checkpoint has this, so replay must not read it. */
+  wasCurrentBefore = false;
   /** See worker-signals.ts. */
   workerSignals: taskd.SignalNames.$Properties | undefined;
 
@@ -74,6 +76,7 @@ export class TaskTable implements Section<taskd.SavedTask.$Properties> {
     if (removed !== 0)
       task.removedAt = inheritable.map((_, i) => (removed & (1 << i) ? offset : (task.removedAt[i] ?? 0)));
     task.bits = bits;
+    task.wasCurrentBefore = task.rankOf(hash) >= 0;
     task.change(declaration, hash, copyOf ?? offset, appendMs);
     if (declaration === undefined) dropOldRanks(this.#byApp.get(appId)!);
     this.changes++;

@@ -120,7 +120,7 @@ export class Fleet {
   #start(): number {
     const { h } = this;
     const dispatches = h.effects.filter((effect) => effect.kind === 'dispatch');
-    const kept = h.effects.filter(({ kind }) => kind === 'heldBack');
+    const kept = h.effects.filter(({ kind }) => kind === 'heldBack' || kind === 'keptSchemas');
     h.effects.splice(0, h.effects.length, ...kept);
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [worker, { conduct, fields, sessionId, waiting, running }] of this.members) {
