@@ -108,6 +108,43 @@ t.test('a few of many runs show that another worker does not fit, and other runs
   }),
 );
 
+t.test('with ids in the names of steps, a few runs find a worker out, and it still gets those that it fits', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    let [executions, ended] = [0, 0];
+    /** `verb` names the step of an order. */
+    const release = (verb: (id: number) => string): Promise<Worker> => {
+      const order = async (id: number, { step, waitFor }: ProcessorContext): Promise<void> => {
+        executions++;
+        await step(`${verb(id)} ${id}`, () => {});
+        await waitFor('paid');
+        await step('end', () => ended++);
+      };
+      return worker({ order }, { slots: 8 });
+    };
+    const old = await release((id) => (id === 333 ? 'read' : 'load'));
+    const ids: string[] = [];
+    for (let id = 0; id < 600; id++)
+      ids.push((await client.runs.submit('a', { processor: 'order', arguments: id })).id);
+    await elapse(5_000);
+    await old.drain();
+    await release(() => 'fetch');
+    await Promise.all(ids.map((id) => client.runs.signal(id, 'paid')));
+    await elapse(8_000);
+    for (const verb of ['fetch', 'get']) {
+      executions = 0;
+      await release(() => verb);
+      await elapse(30_000);
+      t.ok(executions > 0 && executions < 150, `${executions} executions with ${verb}`);
+    }
+    await release(() => 'read');
+    await elapse(8_000);
+    t.equal(ended, 1, 'the only run with other words');
+    await release((id) => (id >= 500 ? 'load' : 'fetch'));
+    await elapse(15_000);
+    t.equal(ended, 101, 'the newest runs, whose names show nothing');
+  }),
+);
+
 t.test('a run that is told to catch up goes on, and then fits only the new code', (t) =>
   onStage(async (stage) => {
     const { client, elapse } = stage;

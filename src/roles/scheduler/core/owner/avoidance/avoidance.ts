@@ -92,9 +92,8 @@ export class Avoidance {
     // Bad arguments and signals say nothing about a worker's health.
     if (report.refusesArguments === true || report.leftOff?.refusedSignal?.isFinal === false) return;
     if (report.unfit !== true) this.refusals.forget(row);
-    const mismatch = mismatchIn(report.leftOff);
-    if (mismatch !== undefined) this.#mismatches.reported(row, session, mismatch);
-    else if (outcome === Outcome.OUTCOME_RESTARTED) this.#mismatches.forget(row);
+    this.#mismatches.reported(row, session, mismatchIn(report.leftOff));
+    if (outcome === Outcome.OUTCOME_RESTARTED) this.#mismatches.forget(row);
     if (
       outcome === Outcome.OUTCOME_SUCCEEDED ||
       outcome === Outcome.OUTCOME_DETACHED ||

@@ -6,6 +6,9 @@
  * that doesn't fit is found out with a few runs. The runs of a group are woken while it has a worker left to try, and keep
  * away from the others until they end or restart. Since code may also depend on chance, each queue wakes one run now and then.
  *
+ * With ids in the names of steps, each run is a group of its own. So a group passes over the workers that are unlikely to fit it
+ * (see misfits.ts), except for an even sample of the queue's runs. If one of those fits, the others follow.
+ *
  * Only `Journal.mismatch` is in the log, so a new owner tries all workers again.
  */
 import { doubledMs } from '../../../../../base/doubling.js';
@@ -20,6 +23,7 @@ import type { Decisions } from '../decisions/decisions.js';
 import type { Router } from '../routing/router.js';
 import type { Session, SessionFilter } from '../sessions/session.js';
 import type { Timers } from '../timers/timers.js';
+import { type Alike, Misfits, type Words, wordsOf } from './misfits.js';
 
 /** How many woken runs of a queue may be in the way of its other runs. */
 const wokenMax = 32;
@@ -29,18 +33,26 @@ const tryMsMin = 10_000;
 const tryMsMax = 600_000;
 /** Code that depends on chance may have a new mismatch each time. A group stands for at most this many. */
 const depthMax = 8;
+/** How many runs of a queue try the workers that are unlikely to fit them. */
+const samplesMax = 16;
 
-class Group {
+class Group implements Alike {
   readonly key: string;
+  readonly processor: string;
+  readonly words: Words;
   readonly mismatch: string;
   readonly depth: number;
   /** The group of the earlier mismatches. */
   readonly before: Group | undefined;
   readonly refusers: WeakSet<Session> = new WeakSet();
+  readonly isLikely: SessionFilter;
   runs = 0;
 
-  constructor(key: string, mismatch: string, before: Group | undefined) {
+  constructor(key: string, mismatch: string, before: Group | undefined, { processor, words }: Alike, misfits: Misfits) {
     this.key = key;
+    this.processor = processor;
+    this.words = words;
+    this.isLikely = (session) => this.mayFit(session) && !misfits.isUnlikely(session, this);
     this.mismatch = mismatch;
     this.before = before;
     this.depth = (before?.depth ?? 0) + 1;
@@ -63,6 +75,8 @@ class Lot {
   readonly woken: Set<number> = new Set();
   /** The queue's workers at the last look. */
   workers: ReadonlySet<Session> = new Set();
+  /** How many runs were passed over since the last sample. */
+  passed = 0;
   tries = 0;
   /** Monotonic clock. */
   tryMs: number;
@@ -90,6 +104,9 @@ export class Mismatches {
   readonly #lots = new Map<ReadyQueue, Lot>();
   /** For parked runs, until they are woken. */
   readonly #lotOf = new Map<number, Lot>();
+  /** For the runs that were woken to try a worker, until its report. */
+  readonly #triedFrom = new Map<number, Lot>();
+  readonly #misfits = new Misfits();
   #lookMs = 0;
 
   constructor(state: State, owner: MismatchesOwner) {
@@ -102,9 +119,20 @@ export class Mismatches {
     if (journals.size > 0) yield* runs.eachRow((row) => journals.mismatchOf(row) && this.parked(row));
   }
 
-  /** Call this for the report of a mismatch. */
-  reported(row: number, session: Session, mismatch: Mismatch): void {
-    this.#join(row, mismatch).refusers.add(session);
+  /** Call this for each report. */
+  reported(row: number, session: Session, mismatch: Mismatch | undefined): void {
+    if (mismatch === undefined && this.#triedFrom.size === 0) return;
+    const [lot, before] = [this.#triedFrom.get(row), this.#groupOf.get(row)];
+    this.#triedFrom.delete(row);
+    if (mismatch !== undefined) {
+      const group = this.#join(row, mismatch);
+      // Later runs of a known group would crowd out what other groups have shown.
+      if (!group.refusers.has(session)) this.#misfits.tried(session, before ?? group, false);
+      group.refusers.add(session);
+    } else if (lot !== undefined) {
+      if (this.#misfits.isUnlikely(session, before!)) lot.workers = new Set();
+      this.#misfits.tried(session, before!, true);
+    }
   }
 
   /** Call this when the run has ended or restarts. */
@@ -113,6 +141,7 @@ export class Mismatches {
     if (group === undefined) return;
     this.unparked(row);
     this.#groupOf.delete(row);
+    this.#triedFrom.delete(row);
     if (--group.runs === 0) this.#groups.delete(group.key);
   }
 
@@ -122,8 +151,9 @@ export class Mismatches {
 
   /** The workers that may fit the run. Undefined if any will do, or none is left. */
   takersOf(queue: ReadyQueue, row: number): SessionFilter | undefined {
-    const mayFit = this.#groupOf.get(row)?.mayFit;
-    return mayFit && this.#owner.router.hasResponsive(queue, this.#owner.monoMs, mayFit) ? mayFit : undefined;
+    const { router, monoMs } = this.#owner;
+    const group = this.#groupOf.get(row);
+    return group && [group.isLikely, group.mayFit].find((each) => router.hasResponsive(queue, monoMs, each));
   }
 
   parked(row: number): void {
@@ -179,14 +209,20 @@ export class Mismatches {
 
   /** The groups take turns. */
   #wakeOpen(queue: ReadyQueue, lot: Lot): void {
-    const { router, monoMs } = this.#owner;
+    const { router, decisions, monoMs } = this.#owner;
     for (const group of lot.open) {
-      if (!this.#hasRoom(lot)) return;
+      if (!this.#hasRoom(lot) || !decisions.countSkip()) return;
       lot.open.delete(group);
-      const [row] = lot.byGroup.get(group);
+      const rows = lot.byGroup.get(group);
+      const [row] = rows;
       if (row === undefined || !router.hasResponsive(queue, monoMs, group.mayFit)) continue;
+      if (router.hasResponsive(queue, monoMs, group.isLikely)) lot.open.add(group);
+      else {
+        lot.passed += rows.size;
+        if (lot.passed * samplesMax < lot.rows.size) continue;
+        lot.passed = 0;
+      }
       this.#wake(lot, row);
-      lot.open.add(group);
     }
   }
 
@@ -199,6 +235,7 @@ export class Mismatches {
     this.#owner.decisions.add(taskd.RecordType.RUN_WOKEN, taskd.RunWoken.encode(message).finish());
     this.unparked(row);
     lot.woken.add(row);
+    this.#triedFrom.set(row, lot);
   }
 
   /** True until a woken run has left its queue. */
@@ -218,7 +255,9 @@ export class Mismatches {
     const { app, processor } = this.#state.queues.of(row);
     const key = (before?.key ?? `${app.id} ${processor}`) + mismatch;
     this.forget(row);
-    const group = this.#groups.get(key) ?? new Group(key, mismatch, before);
+    const group =
+      this.#groups.get(key) ??
+      new Group(key, mismatch, before, { processor, words: wordsOf([missing]) }, this.#misfits);
     this.#groups.set(key, group);
     this.#groupOf.set(row, group);
     group.runs++;
