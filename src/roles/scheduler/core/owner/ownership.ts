@@ -24,6 +24,7 @@
  * - `runTimers`, `waitTimers`, `throttleTimers`, `undoLimits`: rebuilds them; a wait can get longer.
  * - `jobs`, `splitter`: rebuilds fires and parts; a ready run without its job's turn requests it again.
  * - `router`, `avoidance`: assumes for 3 s that more workers connect, and that a retry's last worker fails.
+ * - `mismatches`, `widerWorkers`: scans for their runs, and tries all workers again.
  * - `declarations`: assumes that each declaration's workers have just left, and compares their jobs.
  * - `preparations`: scans for the runs that lack fixed settings, and asks workers again.
  * - `lowMemory`: counts again, and holds runs again as they store steps.
@@ -45,6 +46,7 @@ import { cutOffMs } from '../tables/runs/lease-times.js';
 import type { ShardState } from '../tables/shard-state.js';
 import { Avoidance } from './avoidance/avoidance.js';
 import { Mismatches } from './avoidance/mismatches.js';
+import { WiderWorkers } from './avoidance/wider-workers.js';
 import { BudgetTurns } from './budgets/budget-turns.js';
 import { Grants } from './budgets/grants.js';
 import { KeyPlaces } from './budgets/key-places.js';
@@ -114,6 +116,7 @@ export class Ownership implements Owner, Observer {
   readonly recalls: Recalls;
   readonly router: Router;
   readonly mismatches: Mismatches;
+  readonly widerWorkers: WiderWorkers;
   readonly avoidance: Avoidance;
   readonly appLimits: AppLimits;
   readonly lowMemory: LowMemory;
@@ -157,6 +160,7 @@ export class Ownership implements Owner, Observer {
     this.recalls = new Recalls(state, this, services.allowance);
     this.router = new Router(state, sessions, services.pickers);
     this.mismatches = new Mismatches(state, this);
+    this.widerWorkers = new WiderWorkers(state, this);
     this.avoidance = new Avoidance(state, this);
     this.appLimits = new AppLimits(state.logClock, sessions, services.allowance);
     this.lowMemory = new LowMemory(state, decisions);
@@ -187,7 +191,8 @@ export class Ownership implements Owner, Observer {
     yield* this.#state.gates.admitAll();
     for (const part of [leaseEnds, jobs, runTimers, undoLimits, lateStarts, throttleTimers, waitTimers])
       yield* part.activate();
-    for (const part of [this.lateEnds, this.deadLetterWaits, this.mismatches]) yield* part.activate();
+    for (const part of [this.lateEnds, this.deadLetterWaits, this.mismatches, this.widerWorkers])
+      yield* part.activate();
     this.declarations.activate();
     this.preparations.activate();
     this.isActive = true;
@@ -250,6 +255,7 @@ export class Ownership implements Owner, Observer {
     this.#refuseInvalidRuns();
     this.waitTimers.decide();
     this.mismatches.decide();
+    this.widerWorkers.decide();
     this.undoLimits.decide();
     this.deadLetterWaits.decide();
     this.throttleTimers.decide();
@@ -304,6 +310,7 @@ export class Ownership implements Owner, Observer {
 
   workerPausesChanged(appId: number): void {
     for (const session of this.sessions.followPauses(appId, this.monoMs)) this.recalls.workerPaused(session);
+    this.widerWorkers.workersChanged();
   }
 
   ended(row: number): void {

@@ -4,7 +4,8 @@
  * that isn't there.
  *
  * 1. Not a worker that has refused this run's arguments (see refusals.ts), whose code doesn't fit its steps (see
- *    mismatches.ts), or that was unfit for it (see `RunReport.unfit`).
+ *    mismatches.ts), or that was unfit for it (see `RunReport.unfit`). A run that was woken to try a worker goes to that
+ *    one: see wider-workers.ts.
  * 2. Not a worker that gets only probes (see worker-health.ts), unless the run can be its next probe.
  * 3. Not a worker on which the run has failed; with a sticky strategy, failed twice. If all others are busy, the run
  *    waits `patienceMs` for them, and the runs behind it go first.
@@ -30,6 +31,7 @@ import { DroppedFields, type KeeperSource } from './dropped-fields.js';
 import type { Mismatches } from './mismatches.js';
 import { Refusals, type RefusalsOwner } from './refusals.js';
 import { type Failures, RunFailures } from './run-failures.js';
+import type { WiderWorkers } from './wider-workers.js';
 import { WorkerHealth } from './worker-health.js';
 
 const { Outcome, StepKind } = taskd;
@@ -57,6 +59,7 @@ interface AvoidanceOwner extends RefusalsOwner {
   readonly effects: EffectQueue;
   readonly mismatches: Mismatches;
   readonly declarations: RefusalsOwner['declarations'] & { readonly keepers: KeeperSource };
+  readonly widerWorkers: WiderWorkers;
 }
 
 export class Avoidance {
@@ -68,9 +71,11 @@ export class Avoidance {
   readonly #failures: RunFailures;
   readonly #mismatches: Mismatches;
   readonly #dropped: DroppedFields;
+  readonly #widerWorkers: WiderWorkers;
 
   constructor(state: State, owner: AvoidanceOwner) {
     this.#mismatches = owner.mismatches;
+    this.#widerWorkers = owner.widerWorkers;
     const { sessions, router, effects } = owner;
     this.#state = state;
     this.#sessions = sessions;
@@ -89,6 +94,7 @@ export class Avoidance {
     const queue = queues.of(row);
     if (report.unfit !== true) session.lacks?.found(queue.processor);
     if (report.droppedField != null) this.#dropped.reported(row, session, report.droppedField);
+    this.#widerWorkers.reported(row, session, report);
     // Bad arguments and signals say nothing about a worker's health.
     if (report.refusesArguments === true || report.leftOff?.refusedSignal?.isFinal === false) return;
     if (report.unfit !== true) this.refusals.forget(row);
@@ -130,6 +136,7 @@ export class Avoidance {
   /** Learns from a report with `unfit`. Returns true if another worker should try the run, and no attempt counts. */
   passOn(row: number, session: Session, report: Report, monoMs: number): boolean {
     const queue = this.#state.queues.of(row);
+    this.#widerWorkers.reported(row, session, report);
     if (session.lacks !== undefined && !session.names(queue)) {
       // Like any run whose processor no worker has, this one waits for a worker that has it.
       return session.lacks.note(queue.processor, report.error ?? '', monoMs) && !this.#router.isTied(queue, row);
@@ -146,6 +153,7 @@ export class Avoidance {
     this.refusals.forget(row);
     this.#mismatches.forget(row);
     this.#dropped.forget(row);
+    this.#widerWorkers.forget(row);
     this.#failures.ended(row);
   }
 
@@ -163,6 +171,7 @@ export class Avoidance {
 
   /** True if the run may wait for certain workers without a limit. */
   #isChoosy(row: number): boolean {
+    if (this.#widerWorkers.has(row)) return true;
     return this.refusals.has(row) || this.#mismatches.has(row) || this.#dropped.takersOf(row) !== undefined;
   }
 
@@ -210,6 +219,7 @@ export class Avoidance {
       const fitting = this.refusals.has(row)
         ? (search ??= this.refusals.search(queue))(row)
         : this.#mismatches.takersOf(queue, row);
+      if (keeping === undefined && !this.refusals.has(row)) return this.#widerWorkers.takersOf(queue, row) ?? fitting;
       return keeping && fitting ? both(keeping, fitting) : (keeping ?? fitting);
     };
   }

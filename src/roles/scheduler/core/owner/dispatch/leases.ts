@@ -237,7 +237,9 @@ export class Leases {
       this.#effects.add({ kind: 'hung', appId: session.info.appId, worker: session.info.workerId });
     }
     if (session.isClosed || session.isSuperseded || session.isFenced) return;
+    const wasResponsive = this.#sessions.isResponsive(session, nowMs);
     session.lastPongMs = nowMs;
+    if (!wasResponsive && this.#sessions.isResponsive(session, nowMs)) this.#owner.widerWorkers.workersChanged();
     session.renewedMs = nowMs;
     const { sessionId } = session.info;
     this.#effects.add({ kind: 'pong', sessionId, sentMs, epoch: this.#state.ownership.epoch });
@@ -248,6 +250,7 @@ export class Leases {
     if (session.isClosed || session.isSuperseded || session.isFenced) return;
     const { runs } = this.#state;
     session.isReady = true;
+    this.#owner.widerWorkers.workersChanged();
     const inherited = new Set(claim.inherited);
     const running = new Set([...claim.running, ...inherited]);
     const unreported = new Set(claim.unreported);

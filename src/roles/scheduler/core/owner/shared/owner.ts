@@ -4,6 +4,7 @@ import type { ReadyQueue } from '../../tables/apps/ready-queue.js';
 import type { TaskEntry } from '../../tables/tasks/task-table.js';
 import type { Avoidance } from '../avoidance/avoidance.js';
 import type { Mismatches } from '../avoidance/mismatches.js';
+import type { WiderWorkers } from '../avoidance/wider-workers.js';
 import type { BudgetTurns } from '../budgets/budget-turns.js';
 import type { Grants } from '../budgets/grants.js';
 import type { KeyPlaces } from '../budgets/key-places.js';
@@ -55,6 +56,7 @@ export interface Owner {
     readonly unplaced: ReadonlyMap<number, { readonly run: number; readonly task: TaskEntry }>;
   };
   readonly mismatches: Mismatches;
+  readonly widerWorkers: WiderWorkers;
   readonly reports: PendingReports;
   readonly heartbeats: WorkerHeartbeats;
   readonly starts: Starts;

@@ -26,6 +26,7 @@ import { defaultsBytesMax, stepNameLengthMax } from '../../../../../model/steps.
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { SmallMap } from '../../containers/small-map.js';
 import { argumentsMark } from '../../derived/journal-view.js';
+import { untakenOf } from '../../derived/untaken-signals.js';
 import type { Entry, Journal, Signal, Wait } from '../../tables/journals/journal.js';
 import { opensWait, stepRefusal, usageOf } from '../../tables/journals/step-rules.js';
 import { goesOnAfterCancel } from '../../tables/relations/compensations.js';
@@ -169,6 +170,12 @@ export class StepMachine {
       else if (hasOrder && wait.dueMs >= 0 && wait.dueMs <= appendMs) concerned.push(wait);
     }
     this.#close(row, journal, closings(concerned, [signal]), appendMs);
+    if (journal.isSuspended) this.#leftUntaken(row, signal);
+  }
+
+  /** Newer code may wait for this signal, so the first one with its name makes the run execute. */
+  #leftUntaken(row: number, { at, name, appendMs }: Signal): void {
+    if (untakenOf(this.#state, row)?.signals.find((each) => each.name === name)?.at === at) this.wake(row, appendMs);
   }
 
   /** Closes the waits for which the inbox has signals, and those that were due before such a signal. See model/event-order.ts. */
@@ -212,6 +219,7 @@ export class StepMachine {
     journal.stored = undefined;
     journal.isWoken = false;
     journal.marks?.leaseEnded();
+    this.#state.observer?.widerWorkers.changed(row);
     if (this.#state.rules < replayRulesMailbox) return;
     if ((journal.waits ?? journal.taken) !== undefined) journal.leasedEntries = journal.length;
     if (!journal.isGathering) return;
@@ -279,7 +287,8 @@ export class StepMachine {
     const journal = journals.edit(row);
     if (journal === undefined || !runs.isLive(row)) return false;
     if (message.triesWorker && this.#state.rules >= replayRulesDeploys) {
-      if (journal.mismatch !== undefined) this.wake(row, appendMs);
+      if (journal.mismatch !== undefined || (journal.isSuspended && untakenOf(this.#state, row)))
+        this.wake(row, appendMs);
       return true;
     }
     if (busyMs === 0 && this.#state.rules >= replayRulesUndo) {

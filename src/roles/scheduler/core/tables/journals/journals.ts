@@ -13,6 +13,7 @@ import {
   decodeJournal,
   eachWaitIn,
   encodeJournal,
+  hasInboxIn,
   isAwaitedInPacked,
   outlineOf,
   Summary,
@@ -126,6 +127,12 @@ export class Journals {
   awaits(row: number, wanted: WantedSignal): boolean {
     const bytes = this.#byRow.locatePacked(row, place);
     return bytes === undefined ? wanted.isAwaitedIn(this.of(row)) : isAwaitedInPacked(bytes, place, wanted);
+  }
+
+  /** Decodes no journal. */
+  hasInbox(row: number): boolean {
+    const bytes = this.#byRow.locatePacked(row, place);
+    return bytes === undefined ? this.of(row)?.inbox !== undefined : hasInboxIn(bytes, place);
   }
 
   frozen(freeze: Freeze): FrozenRows<ReadonlyJournal> {

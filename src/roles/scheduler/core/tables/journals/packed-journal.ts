@@ -168,6 +168,15 @@ export function isAwaitedInPacked(bytes: Uint8Array, { start, end }: Range, want
   return false;
 }
 
+export function hasInboxIn(bytes: Uint8Array, { start, end }: Range): boolean {
+  for (reader.begin(bytes, start, end); reader.hasMore;) {
+    const tag = reader.number();
+    if (tag >= Tag.INBOX) return tag === Tag.INBOX;
+    reader.skip(tag);
+  }
+  return false;
+}
+
 function isWanted(bytes: Uint8Array, wanted: WantedSignal): boolean {
   let isForSignal = false;
   let hasName = false;

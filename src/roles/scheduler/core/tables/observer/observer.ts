@@ -36,6 +36,7 @@ export interface Observer {
   readonly grants: { has(run: number): boolean; leased(row: number, holding: Holding): void };
   readonly jobs: { planned(job: Job): void };
   readonly mismatches: { parked(row: number): void; unparked(row: number): void };
+  readonly widerWorkers: { changed(row: number): void };
   readonly runTimers: { set(row: number): void; cancel(row: number): void };
   readonly waitTimers: {
     arm(row: number, wait: WaitTimes): void;
