@@ -76,3 +76,64 @@ t.test('new code is tried on copies of the runs', async (t) => {
   t.strictSame(await timelines(), before);
   await t.rejects(checkOpenRuns(client, old as never), { message: /give the list of tasks/ });
 });
+
+/** A server with runs that `old` has executed, and no worker. */
+async function leftBy(old: ReturnType<typeof order>, count: number, teardown: (close: () => Promise<void>) => void) {
+  const server = await startTestServer();
+  const client = new TaskdClient({ servers: server.servers });
+  teardown(() => client.close().then(() => server.close()));
+  const worker = new Worker({ servers: server.servers, tasks: [old] }).on('failed', () => {});
+  await worker.start();
+  const retry = { attemptsMax: 2, delaysMs: [3_600_000] };
+  const submit = async (_: unknown, i: number): Promise<string> => (await client.submit(old, i, { retry })).id;
+  const ids = await Promise.all(Array.from({ length: count }, submit));
+  await server.advance(60_000);
+  await worker.drain();
+  return { client, ids };
+}
+
+t.test('tries that wait for a missing step make room for others', async (t) => {
+  const named = (verb: string, began = (): void => {}) =>
+    order(async ({ step, waitFor, runId, defer }) => {
+      began();
+      defer(() => void events.push('end'));
+      await step(`${verb} ${runId}`, () => {});
+      await waitFor('paid');
+    });
+  const events: string[] = [];
+  const { client } = await leftBy(named('load'), 40, (close) => t.teardown(close));
+  events.length = 0;
+  const { unfit } = await checkOpenRuns(client, [named('fetch', () => void events.push('begin'))]);
+  t.equal(unfit.length, 40);
+  t.ok(events.indexOf('end') > 32, 'more than 32 tries have begun before one ends');
+});
+
+t.test('code that throws where the old did not is listed', async (t) => {
+  const fail = (text: string): never => {
+    throw new TypeError(text);
+  };
+  const flow = (changes: { first?: () => void; rethrows?: true; late?: string }) =>
+    task({
+      app: 'shop',
+      name: 'order',
+      async run(number: number, { step, waitFor }: TaskContext): Promise<unknown> {
+        changes.first?.();
+        const error = await step('charge', () => fail('declined')).catch((error: unknown) => error);
+        if (changes.rethrows) throw error;
+        await step('note', () => {});
+        if (number === 0) fail(changes.late ?? 'down');
+        await waitFor('seen');
+        throw error;
+      },
+    });
+  const { client, ids } = await leftBy(flow({}), 3, (close) => t.teardown(close));
+  await client.runs.signal(ids[2]!, 'seen');
+  const errors = async (changes: Parameters<typeof flow>[0]): Promise<unknown[]> => {
+    const { unfit } = await checkOpenRuns(client, [flow(changes)]);
+    return ids.map((id) => unfit.find((each) => each.id === id)?.error);
+  };
+  t.strictSame(await errors({}), [undefined, undefined, undefined], 'a retry, a wait, and a failure that is passed on');
+  t.strictSame(await errors({ late: 'other' }), ['TypeError: other', undefined, undefined]);
+  t.strictSame(await errors({ first: () => fail('bug') }), Array(3).fill('TypeError: bug'));
+  t.strictSame(await errors({ rethrows: true }), Array(3).fill('TypeError: declined'));
+});

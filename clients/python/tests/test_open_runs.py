@@ -69,6 +69,61 @@ def test_new_code_is_tried_on_copies(server: Taskd, client: taskd.Client, worker
     assert [server.get(f"/runs/{each}/timeline") for each in ids] == before
 
 
+def test_tries_that_wait_make_room(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    events = []
+
+    def order(verb: str) -> Any:
+        async def run(ctx: taskd.AsyncContext, number: int) -> None:
+            events.append("begin")
+            try:
+                await asyncio.gather(ctx.step(f"{verb} {number}", str), ctx.wait_for("paid"))
+            finally:
+                events.append("end")
+
+        return run
+
+    task = worker.task(order("load"), name="order")
+    with worker:
+        ids = [task.submit(number) for number in range(20)]
+        until(lambda: all(len(server.get(f"/runs/{each}/steps")["steps"]) == 2 for each in ids))
+    events.clear()
+    report = check_open_runs(client, [taskd.Worker(app, url=server.url).task(order("fetch"), name="order")])
+    assert len(report.unfit) == 20
+    assert events.index("end") > 16
+
+
+def test_new_errors_are_listed(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    def order(*, has_bug: bool = False, rethrows: bool = False, late: str = "down") -> Any:
+        def run(ctx: taskd.Context, number: int) -> None:
+            if has_bug:
+                raise TypeError("bug")
+            try:
+                ctx.step("charge", lambda key: 1 // 0)
+            except ZeroDivisionError:
+                if not rethrows:
+                    ctx.step("note", str)
+                    if number == 0:
+                        raise TypeError(late) from None
+                    ctx.wait_for("seen")
+                raise
+
+        return run
+
+    def errors(**changes: Any) -> list[str | None]:
+        report = check_open_runs(client, [taskd.Worker(app, url=server.url).task(order(**changes), name="order")])
+        return [{each.id: each.error for each in report.unfit}.get(each) for each in ids]
+
+    task = worker.task(order(), name="order", attempts_max=2, delays=[3_600])
+    with worker:
+        ids = [task.submit(number) for number in range(3)]
+        until(lambda: [server.get(f"/runs/{each}")["state"] for each in ids] == ["RETRY_WAIT", *["SCHEDULED"] * 2])
+    client.signal(ids[2], "seen")
+    assert errors() == [None] * 3
+    assert errors(late="other") == ["TypeError: other", None, None]
+    assert errors(has_bug=True) == ["TypeError: bug"] * 3
+    assert errors(rethrows=True) == ["ZeroDivisionError: division by zero"] * 3
+
+
 def test_other_things_than_tasks_are_refused(client: taskd.Client) -> None:
     with pytest.raises(TypeError, match="give a list of what"):
         check_open_runs(client, [old])  # type: ignore[list-item]

@@ -128,6 +128,11 @@ export class Execution {
     return this.#core.mismatch;
   }
 
+  /** True if the code has asked for all that it must. */
+  get hasReachedPast(): boolean {
+    return this.#core.pastCheck.comparison.fits;
+  }
+
   /** True while a step's function runs, or its outcome is being stored. */
   get isInStep(): boolean {
     return this.#state !== 'ended' && this.#isLinked && this.#core.isBusy;

@@ -1,5 +1,6 @@
 /** Copies of unfinished runs, on which new code can be tried before a deploy. Needs only the right to see runs. */
 import { digestOf, formatDigest } from '../../base/digest.js';
+import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { definedFields } from '../../base/options.js';
@@ -98,6 +99,17 @@ export class RunCopy implements Pick<JournalLink, 'store' | 'read'> {
       related: this.#related,
       phase: LeasePhase.RUNNING,
     });
+  }
+
+  /**
+   * True if earlier code has not thrown `error` here. That is not so if the run's last execution has ended with the same error.
+   * `isRethrown`: it is a stored failure, and the code has asked for all stored steps. Earlier code has then thrown it too, or
+   * would have, unless it was suspended with all these entries.
+   */
+  isNewError(error: string, isRethrown: boolean): boolean {
+    const { isNewAttempt, lateFailures, seenEntries, length } = this.#head;
+    if ((isNewAttempt || lateFailures) && errorLine(error) === errorLine(this.run.error ?? '')) return false;
+    return !isRethrown || (seenEntries ?? 0) >= length!;
   }
 
   async store(steps: readonly Step[]): Promise<StoreAnswer> {

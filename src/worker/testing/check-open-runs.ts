@@ -20,14 +20,16 @@ export interface OpenRunsOptions {
   readonly middleware?: readonly Middleware[];
 }
 
-/** A run that would wait for other code. */
+/** A run that would wait for other code, or fail. */
 export interface UnfitRun {
   /** The run's id. */
   readonly id: string;
-  /** The new step, call or wait that would be held back. */
+  /** The new step, call or wait that would be held back. Empty with `error`. */
   readonly step: string;
-  /** The stored step to which the code has not come. */
+  /** The stored step to which the code has not come. Empty with `error`. */
   readonly missing: string;
+  /** The first line of what the code throws, where earlier code did not. */
+  readonly error?: string;
 }
 
 /** What `checkOpenRuns` has found. */
@@ -46,6 +48,9 @@ const triesMax = 32;
 /**
  * Executes new code on copies of the tasks' unfinished runs, and returns those that it doesn't fit. It calls no step's
  * function, stores nothing, and needs only the right to see runs. But code outside steps executes, as do `start` and `close`.
+ *
+ * Code that throws doesn't fit either, unless the run waits for a retry after the same error, or the code passes on a stored
+ * failure that earlier code has not got past.
  *
  * A try ends where the code returns, throws, only waits, or would call the function of a step. So it can't see what follows
  * a new step with `catchUp`. A run doesn't count as checked if its try takes 10 s.
@@ -71,11 +76,19 @@ export async function checkOpenRuns(
       if (sequence === null || options.all) return sequence !== null;
       return counts.set(sequence, (counts.get(sequence) ?? 0) + 1).get(sequence)! <= samplesMax;
     };
+    const tries: Promise<void>[] = [];
+    /** Resolves when the try has ended, or only waits. */
     const check = async ({ id }: OpenRun): Promise<void> => {
       const copy = await RunCopy.of(client, id);
-      const end = copy && (await new DryRun(copy, processor, { clock, codec }).end());
-      if (end !== undefined) report.checked++;
-      if (end?.mismatch !== undefined) report.unfit.push({ id, ...end.mismatch });
+      if (copy === undefined) return;
+      const { promise: waits, resolve } = Promise.withResolvers<void>();
+      const ended = new DryRun(copy, processor, { clock, codec }).end(resolve).then((end) => {
+        if (end !== undefined) report.checked++;
+        if (end?.mismatch !== undefined) report.unfit.push({ id, ...end.mismatch });
+        else if (end?.error !== undefined) report.unfit.push({ id, step: '', missing: '', error: end.error });
+      });
+      tries.push(ended);
+      await Promise.race([ended, waits]);
     };
     await code.start?.();
     try {
@@ -83,7 +96,9 @@ export async function checkOpenRuns(
         report.open += runs.length;
         await inParallel(runs.filter(isChosen), triesMax, check);
       }
+      await Promise.all(tries);
     } finally {
+      await Promise.allSettled(tries);
       await code.close?.();
     }
   }

@@ -1,14 +1,16 @@
 /** Executes a processor on the copy of a run, until it is clear whether the code fits that run. */
+import { errorLine } from '../../base/error-text.js';
 import type { PastCheck } from '../../model/past-check.js';
 import type { Timer } from '../../runtime/clock.js';
 import { type Attempt, AttemptContext } from '../attempts/attempt.js';
+import { failureReport } from '../attempts/report.js';
 import type { Middleware } from '../processors/middleware.js';
 import type { Processor, TaskContext } from '../processors/processor.js';
 import type { JournalLink, PaymentLink, StepHost } from '../steps/journal-link.js';
 import { busyStayMs, lingerLimitMs } from '../steps/linger.js';
 import type { RunCopy } from '../steps/run-copy.js';
 
-type End = { readonly mismatch: PastCheck['mismatch'] | undefined } | undefined;
+type End = { readonly mismatch: PastCheck['mismatch'] | undefined; readonly error?: string | undefined } | undefined;
 
 const timeMsMax = 10_000;
 
@@ -32,12 +34,15 @@ export class DryRun {
   };
 
   readonly #attempt: Attempt;
+  readonly #copy: RunCopy;
   readonly #host: Pick<StepHost<Attempt>, 'clock' | 'codec'>;
   readonly #timers: Timer[] = [];
   #finish: (end: End) => void = ignore;
+  #onWait: () => void = ignore;
 
   constructor(copy: RunCopy, processor: Processor, host: Pick<StepHost<Attempt>, 'clock' | 'codec'>) {
     const attempt = (this.#attempt = copy.attempt(processor));
+    this.#copy = copy;
     this.#host = host;
     DryRun.#ofAttempt.set(attempt, this);
     const link: JournalLink = {
@@ -53,14 +58,17 @@ export class DryRun {
     };
   }
 
-  /** Undefined if the code has come to no end in time. */
-  async end(): Promise<End> {
+  /** Undefined if the code has come to no end in time. Calls `onWait` if the try only waits for work outside steps. */
+  async end(onWait: () => void): Promise<End> {
+    this.#onWait = onWait;
     const attempt = this.#attempt;
     const end = await new Promise<End>((finish) => {
       this.#finish = finish;
       this.#timers.push(this.#host.clock.timer(timeMsMax, () => finish(undefined)));
-      const judge = (): void => this.#judge();
-      attempt.execute().then(judge, judge);
+      attempt.execute().then(
+        () => this.#judge(),
+        (thrown: unknown) => this.#judge(this.#newError(thrown)),
+      );
     });
     for (const timer of this.#timers) timer.cancel();
     attempt.stop('lease-lost');
@@ -68,13 +76,20 @@ export class DryRun {
     return end;
   }
 
-  #judge(): void {
-    this.#finish({ mismatch: this.#attempt.flow.execution?.mismatch });
+  #judge(error?: string): void {
+    this.#finish({ mismatch: this.#attempt.flow.execution?.mismatch, error });
+  }
+
+  #newError(thrown: unknown): string | undefined {
+    const { error, failedStep } = failureReport(thrown);
+    const isRethrown = failedStep != null && this.#attempt.flow.execution?.hasReachedPast === true;
+    return this.#copy.isNewError(error ?? '', isRethrown) ? errorLine(error ?? '') : undefined;
   }
 
   /** As on a worker, work outside steps gets time to come to a missing step. */
   #patience(limitMs: number): Promise<void> {
     if (this.#attempt.flow.execution?.mismatch === undefined) return Promise.resolve();
+    this.#onWait();
     return new Promise((resolve) => this.#timers.push(this.#host.clock.timer(limitMs, resolve)));
   }
 

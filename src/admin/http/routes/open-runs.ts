@@ -78,6 +78,29 @@ export const openRunRoutes: readonly Route[] = [
       patched: await (await loaded(client, path['id']!, body)).steps.patched(body.name, [], body.trail),
     }),
   }),
+  route({
+    method: 'POST',
+    path: '/runs/{id}/copy/failures',
+    id: 'checkFailureOfCopy',
+    summary: 'Tell whether code fails on a copy where earlier code did not. Answers 409 if the run has gone on since.',
+    body: namedObject('CopyFailureRequest', {
+      ...copyFields,
+      error: z.string().describe('As in a report'),
+      failedStep: z.string().optional().describe('As in a report'),
+      trail: checkFields.trail.optional(),
+    }),
+    status: 200,
+    answer: namedObject('CopyFailureAnswer', {
+      isNew: z
+        .boolean()
+        .describe('False for the error of the last attempt, and for a stored failure that is passed on'),
+    }),
+    handle: async ({ client, path, body }) => {
+      const { copy, steps } = await loaded(client, path['id']!, body);
+      const isRethrown = body.failedStep !== undefined && (await steps.check(body.trail ?? [], [])).fits;
+      return { isNew: copy.isNewError(body.error, isRethrown) };
+    },
+  }),
 ];
 
 /** `known` describes an earlier copy, which the run must still be like. */
@@ -85,7 +108,7 @@ async function loaded(
   client: Reader,
   id: string,
   known?: { entries: number; idempotencyBase: string },
-): Promise<{ run: HttpRun; steps: HttpSteps }> {
+): Promise<{ run: HttpRun; steps: HttpSteps; copy: RunCopy }> {
   const copy = await RunCopy.of(client, id);
   if (copy === undefined) {
     const cause = 'it has ended, is cancelled, has stored no step, or has a value above 1 MiB';
@@ -98,5 +121,9 @@ async function loaded(
   const steps = new HttpSteps(copy, start, () => {}, true);
   const stored = { steps: await steps.load(), entries: start.length, undos: [], hasOldRules: steps.hasOldRules };
   const { processor, arguments: bytes } = copy.run;
-  return { run: { leaseToken: 0, processor, arguments: bytes, context: new AttemptContext(attempt), stored }, steps };
+  return {
+    run: { leaseToken: 0, processor, arguments: bytes, context: new AttemptContext(attempt), stored },
+    steps,
+    copy,
+  };
 }

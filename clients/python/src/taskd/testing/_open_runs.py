@@ -3,6 +3,7 @@
 import asyncio
 import collections
 import contextlib
+import functools
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -19,7 +20,7 @@ from .._lease import Lease
 from .._middleware import Middleware
 from .._model import Json
 from .._processor import Processor
-from .._threads import Threads
+from .._threads import Threads, start_daemon
 from .._turns import entry_name, list_entry
 
 _SAMPLES_MAX = 20
@@ -30,13 +31,15 @@ _LINGER_SECONDS = 1
 
 @dataclass(frozen=True)
 class UnfitRun:
-    """A run that would wait for other code."""
+    """A run that would wait for other code, or fail."""
 
     id: str
     step: str
-    """The new step, call or wait that would be held back."""
+    """The new step, call or wait that would be held back. Empty with `error`."""
     missing: str
-    """The stored step to which the code has not come."""
+    """The stored step to which the code has not come. Empty with `error`."""
+    error: str | None = None
+    """The first line of what the code raises, where earlier code did not."""
 
 
 @dataclass(frozen=True)
@@ -58,24 +61,26 @@ def check_open_runs(
     It calls no step's function, stores nothing, and needs only the right to see runs. But code outside steps executes.
     Without `all`, it tries up to 20 of the runs that have stored the same steps.
 
+    Code that raises doesn't fit either, unless the run waits for a retry after the same error, or the code passes on a
+    stored failure that earlier code has not got past.
+
     A try ends where the code returns, raises, only waits, or would call the function of a step. So it can't see what
     follows a new step with `catch_up`. A run doesn't count as checked if its try takes 10 s, if it goes on meanwhile,
     or if it has a value above 1 MiB.
     """
     if not tasks or any(not isinstance(each, Processor) for each in tasks):
         raise TypeError(f"tasks is {tasks!r}: give a list of what @worker.task or @worker.processor has returned")
-    open_count, tries = 0, []
-    with ThreadPoolExecutor(_TRIES_MAX) as pool:
-        for task in tasks:
-            counts = collections.Counter[str]()
-            for run in _open_runs(client, task):
-                open_count += 1
-                counts[run["sequence"]] += 1
-                if run["sequence"] is not None and (all or counts[run["sequence"]] <= _SAMPLES_MAX):
-                    tries.append((run["id"], pool.submit(_try, client._send, run["id"], task, middleware)))
-    ends = {run_id: end for run_id, each in tries if (end := each.result()) is not None}
-    unfit = [UnfitRun(run_id, **end["mismatch"]) for run_id, end in ends.items() if "mismatch" in end]
-    return OpenRunsReport(open_count, len(ends), unfit)
+    open_count, chosen = 0, {}
+    for task in tasks:
+        counts = collections.Counter[str]()
+        for run in _open_runs(client, task):
+            open_count += 1
+            counts[run["sequence"]] += 1
+            if run["sequence"] is not None and (all or counts[run["sequence"]] <= _SAMPLES_MAX):
+                chosen[run["id"]] = task
+    ends = start_daemon("taskd check", lambda: asyncio.run(_try_all(client._send, chosen, middleware))).result()
+    unfit = [UnfitRun(run_id, **end) for run_id, end in zip(chosen, ends, strict=True) if end]
+    return OpenRunsReport(open_count, len(ends) - ends.count(None), unfit)
 
 
 def _open_runs(client: Client, task: Processor[..., Any]) -> Iterator[Json]:
@@ -90,25 +95,50 @@ def _open_runs(client: Client, task: Processor[..., Any]) -> Iterator[Json]:
         yield from page["runs"]
 
 
-def _try(
-    send: Callable[[Request], Any], run_id: str, task: Processor[..., Any], middleware: Sequence[Middleware]
+async def _try_all(
+    send: Callable[[Request], Any], runs: dict[str, Processor[..., Any]], middleware: Sequence[Middleware]
+) -> list[Json | None]:
+    """A try that only waits makes room for the next."""
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(_TRIES_MAX))
+    places = asyncio.Semaphore(_TRIES_MAX)
+    tries = []
+    with contextlib.closing(Threads()) as threads:
+        for run_id, task in runs.items():
+            await places.acquire()
+            leave = functools.cache(places.release)  # Only the first call counts.
+            tries.append(asyncio.create_task(_try(send, run_id, task, middleware, threads, leave)))
+        return await asyncio.gather(*tries)
+
+
+async def _try(
+    send: Callable[[Request], Any],
+    run_id: str,
+    task: Processor[..., Any],
+    middleware: Sequence[Middleware],
+    threads: Threads,
+    leave: Callable[[], None],
 ) -> Json | None:
-    """Returns the body of the execution's report, or None if that says nothing about the run."""
+    """Returns the fields of an `UnfitRun`, or none if the code fits. Returns None if the try says nothing."""
     try:
-        run = send(Request("GET", path_of("runs", run_id, "copy"), repeatable=True))
+        run = await asyncio.to_thread(send, Request("GET", path_of("runs", run_id, "copy"), repeatable=True))
+        lease = _DryLease(send, run, leave)
+        timer = lease.loop.call_later(_SECONDS_MAX, lease.abandon, "the check has taken too long")
+        [(operation, body)] = await perform(lease, task, middleware, threads.start, _LINGER_SECONDS)
+        timer.cancel()
+        if lease.refusal:
+            raise lease.refusal
+        if lease.is_abandoned or lease.is_woken:
+            return None
+        if operation == "reports" and "error" in body:
+            failure = {name: body[name] for name in {"error", "failedStep", "trail"} & {*body}}
+            if (await lease.ask("failures", failure))["isNew"]:
+                error = f"{type(lease.error).__name__}: {lease.error}" if lease.error else body["error"]
+                return {"step": "", "missing": "", "error": error.partition("\n")[0]}
+        return cast(Json, body.get("mismatch", {}))
     except Conflict:
         return None
-
-    async def execute() -> Json | None:
-        lease = _DryLease(send, run)
-        lease.loop.call_later(_SECONDS_MAX, lease.abandon, "the check has taken too long")
-        with contextlib.closing(Threads()) as threads:
-            [(_, body)] = await perform(lease, task, middleware, threads.start, _LINGER_SECONDS)
-        if lease.refusal and not isinstance(lease.refusal, Conflict):
-            raise lease.refusal
-        return None if lease.is_abandoned or lease.is_woken else body
-
-    return asyncio.run(execute())
+    finally:
+        leave()
 
 
 class _DryLease(Lease):
@@ -117,19 +147,21 @@ class _DryLease(Lease):
     refusal: TaskdError | None = None
     is_woken = _is_held = False
 
-    def __init__(self, send: Callable[[Request], Any], run: Json) -> None:
+    def __init__(self, send: Callable[[Request], Any], run: Json, on_wait: Callable[[], None]) -> None:
         super().__init__(cast(Any, None), run)
-        self._send, self._entries = send, run["entries"]
+        self._send, self._entries, self._on_wait = send, run["entries"], on_wait
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         if operation in ("checks", "patches"):
-            answer = await self._ask(operation, {name: body[name] for name in {"name", "trail", "catchUp"} & {*body}})
+            answer = await self.ask(operation, {name: body[name] for name in {"name", "trail", "catchUp"} & {*body}})
             self._is_held |= bool(answer.get("held"))
             return answer
         if operation == "changes":
             if "lingers" not in body:
                 await self.loop.create_future()
             # As on a worker, work outside steps gets time to come to a missing step.
+            if self._is_held:
+                self._on_wait()
             await asyncio.sleep(_LINGER_SECONDS + 2 * self.run.get("busyMs", 0) / 1_000 if self._is_held else 0)
             return {"entries": body["knownEntries"], "steps": [], "mustLeave": True}
         if operation == "wait-groups":
@@ -151,7 +183,7 @@ class _DryLease(Lease):
         state = "waiting" if kind != "step" else "failed" if "error" in body else "succeeded"
         return {**body, "name": name, "kind": kind, "state": state, "value": None, "index": index, "place": index}
 
-    async def _ask(self, operation: str, body: Json) -> Json:
+    async def ask(self, operation: str, body: Json) -> Json:
         body |= {name: self.run[name] for name in ("entries", "idempotencyBase")}
         request = Request("POST", path_of("runs", self.run["id"], "copy", operation), body, repeatable=True)
         try:
