@@ -102,13 +102,13 @@ export class RunCopy implements Pick<JournalLink, 'store' | 'read'> {
   }
 
   /**
-   * True if earlier code has not thrown `error` here. That is not so if the run's last execution has ended with the same error.
+   * True if earlier code has not thrown `error` here. If the run's last execution has failed, the two errors are compared.
    * `isRethrown`: it is a stored failure, and the code has asked for all stored steps. Earlier code has then thrown it too, or
    * would have, unless it was suspended with all these entries.
    */
   isNewError(error: string, isRethrown: boolean): boolean {
     const { isNewAttempt, lateFailures, seenEntries, length } = this.#head;
-    if ((isNewAttempt || lateFailures) && errorLine(error) === errorLine(this.run.error ?? '')) return false;
+    if ((isNewAttempt || lateFailures) && this.run.error) return errorLine(error) !== errorLine(this.run.error);
     return !isRethrown || (seenEntries ?? 0) >= length!;
   }
 
