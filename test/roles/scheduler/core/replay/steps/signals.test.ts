@@ -44,6 +44,7 @@ t.test('each signal closes the oldest wait for its name, or stays in the inbox',
   const first = waitFor(1, 'a', 'b', 'a', 'a');
   h.report(worker, { run, token, outcome: Outcome.OUTCOME_SUSPENDED, knownEntries: 5 });
   const unwanted = h.client(signal(run, 'c'));
+  h.report(worker, { run, token: h.dispatch().token, outcome: Outcome.OUTCOME_SUSPENDED, knownEntries: 5 });
   t.equal(h.state(run), RunState.SCHEDULED);
   const late = h.client(signal(run, 'a'));
   t.equal(h.dispatch().run, run);
