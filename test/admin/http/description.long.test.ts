@@ -212,6 +212,7 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
   const { entries, idempotencyBase } = (await call('copyRun', { id })).body;
   await call('checkCopy', { id }, { entries, idempotencyBase, trail: ['a'] });
   await call('checkPatchOfCopy', { id }, { entries, idempotencyBase, trail: ['a'], name: 'f' });
+  await call('checkFailureOfCopy', { id }, { entries, idempotencyBase, error: 'Error: new' });
   await call('listOpenRuns', { app: again.app, task: again.processor });
   await call('catchUpRun', { id });
   await call('signalRun', { id }, { name: 'g', value: 1 });

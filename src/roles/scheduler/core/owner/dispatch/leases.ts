@@ -232,12 +232,12 @@ export class Leases {
   }
 
   #answer({ session, sentMs }: WaitingPing, nowMs: number): void {
+    const wasResponsive = this.#sessions.isResponsive(session, nowMs);
     if (session.isCurrent && session.stall?.isHung(nowMs)) {
       session.isFenced = true;
       this.#effects.add({ kind: 'hung', appId: session.info.appId, worker: session.info.workerId });
     }
     if (session.isClosed || session.isSuperseded || session.isFenced) return;
-    const wasResponsive = this.#sessions.isResponsive(session, nowMs);
     session.lastPongMs = nowMs;
     if (!wasResponsive && this.#sessions.isResponsive(session, nowMs)) this.#owner.widerWorkers.workersChanged();
     session.renewedMs = nowMs;
