@@ -46,7 +46,7 @@ export const conversationMutants: readonly MutantList[] = [
     'true',
   ]),
   among(['conversations'], 'a signal that is set aside is counted', [
-    `${core}/replay/steps/refused-signal.js`,
+    `${core}/replay/steps/reopened-waits.js`,
     'countRefused(row, 1)',
     'countRefused(row, 0)',
   ]),

@@ -36,7 +36,7 @@ const ofRunsAndJobs = {
   undoing: 'its steps to be undone[, which needs {first}]; only a cancel with force skips that',
   childrenStop: 'its cancelled children to stop',
   mismatch:
-    'a worker whose code fits its steps. The code has come to the new step {"step"}, but not to the stored step {"missing"}. Start a worker of the release that has stored it, put the change behind patched, give the new step catchUp, or use "taskctl runs catch-up" to go on anyway, which repeats the work of a renamed step. Code that depends on something outside steps looks the same: move that into a step',
+    'a worker whose code fits its steps. [The code has come to {"step"}, but not to the stored step {"missing"}. If that is gone for good, add {"remove"} to "removed" in the task. ][The code uses {"changed"} for another kind of step, or without its time limit: undo that change, or rename it and list the old name in "removed". ]Otherwise start a worker of the release that has stored it, put the change behind patched, or give a new step catchUp. After a rollback, "taskctl runs catch-up" lets the older code go on, which repeats the work of a renamed step. Code that depends on something outside steps looks the same: move that into a step',
   steps: '{waits|, }[, and {more} more]',
   signal: 'the signal {"name"}[ about {"about"}][ until {time}]',
   child: 'the child of its call {"name"}',

@@ -1,7 +1,6 @@
 /** The idempotency keys of steps, and the names of the entries that users don't name. */
 
 import { uuidV5, uuidV8 } from '../base/uuids.js';
-import { patchPrefix } from './past-check.js';
 import { stepNameLengthMax } from './steps.js';
 
 /** As in `JournalHead`, with the run's shard. */
@@ -61,6 +60,8 @@ export function replyName(wait: string): string {
 export function undoName(name: string): string {
   return fitted('taskd.undo ', name, '');
 }
+
+export const patchPrefix = 'taskd.patched ';
 
 /** The name of the RESULT that stores the answer of `patched`. Its value is `true` or `false` in JSON, with any codec. */
 export function patchName(name: string): string {

@@ -1,5 +1,6 @@
 import { taskd } from '../net/wire/generated/messages.js';
 import { replayRulesCancels, replayRulesConversations } from './replay-rules.js';
+import { isTimeName } from './step-keys.js';
 import type { RunStep } from './steps.js';
 
 const { STEP_KIND_SLEEP, STEP_KIND_WAIT, STEP_KIND_CALL, STEP_KIND_MARK, STEP_KIND_UNMARK } = taskd.StepKind;
@@ -19,9 +20,9 @@ export function kindOfEntry({ kind, insteadOf }: taskd.Step.$Properties): RunSte
   return opening === STEP_KIND_WAIT ? 'waitFor' : opening === STEP_KIND_CALL ? 'call' : 'step';
 }
 
-/** True if the entry may be later than its place in the code: it has `Step.is_catch_up`, or is a status or a reply. */
-export const isCatchUp = ({ isCatchUp, isStatus, repliesTo }: taskd.Step.$Properties): boolean =>
-  !!(isCatchUp || isStatus) || repliesTo != null;
+/** True if the entry may be later than its place in the code: it has `Step.is_catch_up`, or is a status, a reply or a time. */
+export const isCatchUp = ({ name, isCatchUp, isStatus, repliesTo }: taskd.Step.$Properties): boolean =>
+  !!(isCatchUp || isStatus) || repliesTo != null || isTimeName(name);
 
 /** The outcome of a step, call or wait that the code has cancelled. */
 export const ownCancel: Readonly<taskd.Step.$Properties> = {

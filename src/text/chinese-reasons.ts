@@ -27,7 +27,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   undoing: '它的步骤撤销完毕[，撤销正在等待{first}]；只有强制取消才会跳过撤销',
   childrenStop: '已取消的子运行停止',
   mismatch:
-    '代码与其步骤相符的执行器。代码执行到了新步骤 {"step"}，却没有执行到已保存的步骤 {"missing"}。请启动保存该步骤的版本的执行器，用 patched 包住改动，给新步骤加上 catchUp，或用“taskctl runs catch-up”强制继续（改名的步骤会重复执行）。依赖步骤之外内容的代码也会如此：请把这部分移入步骤',
+    '代码与其步骤相符的执行器。[代码执行到了 {"step"}，却没有执行到已保存的步骤 {"missing"}。如果该步骤已永久删除，请把 {"remove"} 加入任务的 removed。][代码把 {"changed"} 用于另一种步骤，或去掉了它的时限：请撤销该改动，或改名并把旧名称加入 removed。]否则，请启动保存该步骤的版本的执行器，用 patched 包住改动，或给新步骤加上 catchUp。回滚之后，可用“taskctl runs catch-up”让旧代码继续（改名的步骤会重复执行）。依赖步骤之外内容的代码也会如此：请把这部分移入步骤',
   steps: '{waits|、}[，以及另外 {more} 项]',
   signal: '信号 {"name"}[，关于 {"about"}][（截至 {time}）]',
   child: '调用 {"name"} 的子运行',

@@ -155,6 +155,7 @@ const runOptionNames: OptionNames<TaskRunOptions> = {
   close: true,
   stepRetry: true,
   catchUp: true,
+  removed: true,
 };
 const processorNames = {
   ...runOptionNames,

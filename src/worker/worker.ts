@@ -199,6 +199,7 @@ const workerOptions: OptionNames<TaskWorkerOptions> = {
   retryRule: true,
   stepRetry: true,
   catchUp: true,
+  removed: true,
   discoveryCache: true,
   logger: true,
   runtime: true,

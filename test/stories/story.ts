@@ -58,6 +58,7 @@ export type Operation =
       readonly hours?: number;
       readonly untilHour?: number;
       readonly cancellable?: false;
+      readonly catchUp?: true;
     }
   /** One wait for a list of signals. It gives `NAME: VALUE`. `untilHour` counts from the run's creation. */
   | { readonly oldest: string; readonly among: readonly string[]; readonly hours?: number; readonly untilHour?: number }
@@ -179,8 +180,8 @@ export interface Effects {
 
 export interface Story {
   readonly name: string;
-  /** An option of the processor. `stepRetry` gives 3 tries, with 20 minutes between them. */
-  readonly option?: 'stepRetry';
+  /** An option of the processor. `stepRetry` gives 3 tries, with 20 minutes between them. `removed` lists `survey`, `item *`, `tax`, `grace` and `fax`. */
+  readonly option?: 'stepRetry' | 'removed' | 'catchUp';
   /** The run's `attemptsMax`. Default: 1. */
   readonly attempts?: number;
   /** The run's `finishWithinMs`. */

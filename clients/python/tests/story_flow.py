@@ -132,7 +132,7 @@ class Flow:
             case {"waitFor": name}:
                 # Only a wait with a list gives a message.
                 has_replies = any(f'"{each}":' in json.dumps(self._script["code"]) for each in ("reply", "reject"))
-                options = {"about": op.get("about"), **manner, **self._limit_of(op)}
+                options = {"about": op.get("about"), "catch_up": op.get("catchUp"), **manner, **self._limit_of(op)}
                 return ctx.wait_for([name] if has_replies else name, **options)
             case {"oldest": _, "among": names}:
                 return ctx.wait_for(names, **self._limit_of(op))

@@ -24,6 +24,8 @@ HOURS_MAX = 10
 OPTIONS: dict[str, Json] = {
     "flow": {},
     "stepRetry": {"step_retry": taskd.Retry(3, [HOUR / 3])},
+    "removed": {"removed": ["survey", "item *", "tax", "grace", "fax"]},
+    "catchUp": {"catch_up": True},
 }
 
 

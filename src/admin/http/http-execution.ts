@@ -10,7 +10,15 @@ import type { Step, Uses, ValuePlace } from '../../worker/steps/journal-link.js'
 import type { AcceptedJson } from './accepted-shape.js';
 import { HttpLinger } from './http-linger.js';
 import type { TryEnd } from './http-marks.js';
-import { type FailureFacts, HttpSteps, type MarkedTry, type NamedStep, type StepRequest } from './http-steps.js';
+import {
+  type Checking,
+  type FailureFacts,
+  HttpSteps,
+  type Leaving,
+  type MarkedTry,
+  type NamedStep,
+  type StepRequest,
+} from './http-steps.js';
 import { HttpValues } from './http-values.js';
 import { isResumed, ResumedLog } from './resumed-log.js';
 import { StepPayments } from './step-payments.js';
@@ -46,23 +54,18 @@ interface Changes {
   readonly mustLeave?: true;
 }
 
-export interface StepUse {
+export interface StepUse extends Checking {
   /** True if the worker uses steps. Otherwise it gets no run that has stored any. */
   readonly steps?: boolean;
   /** True if the worker asks before it begins a step. */
   readonly announcesSteps?: boolean;
   /** True if the worker marks and undoes steps. Otherwise it gets no run that has marks. */
   readonly undoesSteps?: boolean;
-  /** True if the worker holds back what doesn't fit a run's stored steps. */
-  readonly checksSteps?: boolean;
   /** True if the worker asks for the values that a list of steps leaves out. */
   readonly loadsValues?: boolean;
   /** True if the worker can't say which steps are not cancellable, so that a cancel refuses none unless the run is undoing. */
   readonly beginsStepsAfterCancel?: boolean;
 }
-
-/** See `LeftOff.step`. */
-export type Mismatch = { readonly step: string; readonly missing: string };
 
 /**
  * One execution by an HTTP worker with steps. For each request, it first tells the log how far the code has come, then
@@ -106,7 +109,7 @@ export class HttpExecution {
     this.values = new HttpValues(journalLink, this.#attempt.app, use.loadsValues === true, fail);
     const start = isLenient ? { ...journalStart, beginsStepsAfterCancel: true } : journalStart;
     // A draining HTTP worker finishes its runs.
-    this.steps = new HttpSteps(journal, start, () => (this.permits.isHeld ||= !isDraining()), use.checksSteps);
+    this.steps = new HttpSteps(journal, start, () => (this.permits.isHeld ||= !isDraining()), use);
     this.#linger = new HttpLinger(this.#attempt, this);
     this.log = new ResumedLog(this.#clock, context, isResumed(journalStart) && !this.#attempt.adoption?.earlier);
   }
@@ -259,18 +262,19 @@ export class HttpExecution {
   }
 
   /** Resolves after the earlier requests. Rejects with INVALID if the run has no reason to be suspended. */
-  async checkSuspension(throttle: Report | undefined, mismatch?: Mismatch): Promise<void> {
-    const cause = throttle ?? mismatch ?? this.payments.awaited;
+  async checkSuspension(throttle: Report | undefined, { mismatch, widened = [] }: Leaving): Promise<void> {
+    await this.steps.checkWidening(widened);
+    const cause = throttle ?? mismatch ?? widened[0] ?? this.payments.awaited;
     if ((await this.steps.isAwaiting()) || this.#isReady || this.steps.hasRefusedSignal || cause !== undefined) return;
     throw invalid('no step of the run is waiting: open a sleep, a wait or a call first, or report the run');
   }
 
   /** `throttle`: the report of a step that was throttled. */
-  suspend(throttle?: Report, mismatch?: Mismatch): void {
+  suspend(throttle?: Report, leaving?: Leaving): void {
     this.end();
     if (this.#attempt.phase !== LeasePhase.RUNNING) return;
     if (throttle !== undefined) this.#attempt.flow.throttle = { ...throttle, knownEntries: this.steps.known };
-    this.#attempt.flow.leftOff = this.steps.leftOff('suspends', mismatch);
+    this.#attempt.flow.leftOff = this.steps.leftOff('suspends', leaving);
     this.#attempt.flow.link.suspend(this.steps.known, this.#isReady, this.payments.awaited);
   }
 

@@ -1,7 +1,6 @@
 /** Stores and reads the entries of one execution by an HTTP worker. Its caller makes one call at a time. */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { JournalEntry, Step } from '../../model/journal/entry.js';
-import { replayRulesConversations } from '../../model/replay-rules.js';
 import { isTimeName } from '../../model/step-keys.js';
 import { beginsWait, isMarkEntry } from '../../model/step-kinds.js';
 import type { JournalLink, Refusal } from '../../worker/steps/journal-link.js';
@@ -16,8 +15,6 @@ export class HttpJournal {
   defersWaits = false;
   /** A step with a larger value is read back after it was stored, so that a stand-in replaces the value. */
   heldBytesMax: number = Number.POSITIVE_INFINITY;
-  /** The replay rules of the run's shard. */
-  rules: number = replayRulesConversations;
   readonly #link: HttpLink;
   readonly #mustSuspend: () => void;
   readonly #add: (entry: JournalEntry) => void;
@@ -66,8 +63,7 @@ export class HttpJournal {
 
   async readTo(length: number): Promise<void> {
     while (this.#length < length) {
-      const { entries, refusal, rules = this.rules } = await this.#link.read(this.#length);
-      this.rules = rules;
+      const { entries, refusal } = await this.#link.read(this.#length);
       if (refusal !== undefined) throw refused(refusal);
       for (const entry of entries) this.#note(entry);
     }

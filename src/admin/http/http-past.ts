@@ -1,31 +1,43 @@
 /** Applies model/past-check.ts for an HTTP worker with "checksSteps". See worker-trail.ts for its trail. */
 import type { JournalReader } from '../../model/journal/journal-reader.js';
 import { PastCheck } from '../../model/past-check.js';
+import type { Removed } from '../../model/removed.js';
 import { isCatchUp } from '../../model/step-kinds.js';
 import type { JournalStart, Step } from '../../worker/steps/journal-link.js';
 import { followed } from './worker-trail.js';
 
+export interface CheckRequest {
+  readonly trail: readonly string[];
+  /** The names that will be stored with `Step.is_catch_up`. */
+  readonly catchUp?: readonly string[] | null | undefined;
+  readonly removed?: Removed | null | undefined;
+}
+
 export class HttpPast {
   readonly #start: JournalStart;
+  readonly #journal: JournalReader;
+  readonly #requires: boolean;
   /** The checked entries of earlier executions. */
   readonly #entries: Parameters<PastCheck['read']>[] = [];
   #lister: PastCheck | undefined;
 
-  constructor(start: JournalStart) {
+  /** `requires`: the worker's entries get `Step.is_required`. */
+  constructor(start: JournalStart, journal: JournalReader, requires: boolean) {
     this.#start = start;
+    this.#journal = journal;
+    this.#requires = requires;
   }
 
   /** Takes each entry, in order. */
   read(step: Step, id: number, index: number): void {
-    const { kind, name, insteadOf, isOwnCancel, isChecked, underWay, beginsList } = step;
+    const { kind, name, insteadOf, isChecked, isRequired, underWay, beginsList } = step;
     if (isChecked && index < this.#start.length)
-      this.#entries.push([{ kind, name, insteadOf, isOwnCancel, isChecked, underWay, beginsList } as Step, id, index]);
+      this.#entries.push([{ kind, name, insteadOf, isChecked, isRequired, underWay, beginsList } as Step, id, index]);
   }
 
-  /** `catchUp` has the names that will be stored with `Step.is_catch_up`. */
-  comparison(journal: JournalReader, trail: readonly string[], catchUp: readonly string[]): PastCheck['comparison'] {
-    const check = this.#newCheck();
-    followed(journal, this.#start, trail, { check, catchUp: new Set(catchUp) });
+  comparison({ trail, catchUp, removed }: CheckRequest): PastCheck['comparison'] {
+    const check = this.#newCheck(removed ?? undefined);
+    followed(this.#journal, this.#start, trail, { check, catchUp: new Set(catchUp) });
     return check.comparison;
   }
 
@@ -34,8 +46,8 @@ export class HttpPast {
     this.#list.asked(name, true, Number.POSITIVE_INFINITY);
   }
 
-  storing(step: Step): void {
-    if (!isCatchUp(step)) this.#list.storing(step);
+  storing(step: Step, isRequired = true): void {
+    if (!isCatchUp(step)) this.#list.storing(step, isRequired && this.#requires);
   }
 
   /** See `PastCheck.leftUnderWay`. */
@@ -47,10 +59,10 @@ export class HttpPast {
     return (this.#lister ??= this.#newCheck());
   }
 
-  #newCheck(): PastCheck {
-    const check = new PastCheck(this.#start);
+  #newCheck(removed?: Removed): PastCheck {
+    const check = new PastCheck(this.#start, this.#journal);
     for (const entry of this.#entries) check.read(...entry);
-    check.loaded();
+    check.loaded(removed);
     return check;
   }
 }

@@ -8,16 +8,17 @@ import { type Redo, redoableNames, toRedo } from '../../model/journal/redo.js';
 import { awaitedSignals, type StoredStep } from '../../model/journal/stored-step.js';
 import type { Visit } from '../../model/journal/trail.js';
 import type { PastCheck } from '../../model/past-check.js';
-import { replayRulesConversations } from '../../model/replay-rules.js';
+import { nameToRemove } from '../../model/removed.js';
 import { cancelName, patchName, waitName } from '../../model/step-keys.js';
 import { beginsWait, ownCancel } from '../../model/step-kinds.js';
 import type { RunStep } from '../../model/steps.js';
+import { widenedWait } from '../../model/widening.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalStart, LeftOff, SignalsRead } from '../../worker/steps/journal-link.js';
 import { isDueWithin } from '../../worker/steps/linger.js';
 import { HttpJournal, type HttpLink } from './http-journal.js';
 import { HttpMarks, type OpenUndo, type TryEnd } from './http-marks.js';
-import { HttpPast } from './http-past.js';
+import { type CheckRequest, HttpPast } from './http-past.js';
 import { type ToldStep, ToldSteps } from './told-steps.js';
 import { followed, trailOfJournal, trailOfReached } from './worker-trail.js';
 
@@ -41,6 +42,21 @@ interface Addition {
   readonly requests: readonly StepRequest[];
   resolve(): void;
   reject(error: unknown): void;
+}
+
+export interface Checking {
+  /** True if the worker holds back what doesn't fit a run's stored steps. */
+  readonly checksSteps?: boolean;
+  /** True if its library has no way to list what the code has removed. So later code may pass over its entries. */
+  readonly lacksRemoved?: boolean;
+}
+
+/** Why a worker suspends a run whose code can't go on. */
+export interface Leaving {
+  /** See `LeftOff.step`. */
+  readonly mismatch?: { readonly step: string; readonly missing: string } | undefined;
+  /** For stored waits: the entries with which the code would open them now. */
+  readonly widened?: readonly NamedStep[] | undefined;
 }
 
 /** The mark of a try that may begin. */
@@ -88,9 +104,14 @@ export class HttpSteps {
   #refusedSignal: LeftOff['refusedSignal'];
 
   /** `mustSuspend` is called for each answer with `StoreAnswer.isDraining`. */
-  constructor(link: HttpLink, start: JournalStart, mustSuspend: () => void, checks = false) {
+  constructor(
+    link: HttpLink,
+    start: JournalStart,
+    mustSuspend: () => void,
+    { checksSteps, lacksRemoved }: Checking = {},
+  ) {
     this.#start = start;
-    this.#past = checks && !start.isCancelled ? new HttpPast(start) : undefined;
+    this.#past = checksSteps && !start.isCancelled ? new HttpPast(start, this.#journal, !lacksRemoved) : undefined;
     this.#link = new HttpJournal(link, mustSuspend, (entry) => this.#note(entry));
     const how = { loadsValues: link.load !== undefined, checks: this.#past !== undefined };
     this.#told = new ToldSteps(this.#journal, start, how);
@@ -435,6 +456,13 @@ export class HttpSteps {
     return this.#mutex.run(async () => ({ knownEntries: this.length, lostWaits: this.waitIds(unreadWaits) }));
   }
 
+  /** Rejects with INVALID unless the worker may widen these waits. */
+  async checkWidening(asked: readonly NamedStep[]): Promise<void> {
+    const refused = (await this.named(asked.map(({ name }) => name))).find(({ widening }) => widening === undefined);
+    if (refused !== undefined)
+      throw invalid(`${shown(refused.step.name)} has no "mayWiden": give the code its outcome as it is stored`);
+  }
+
   get hasRefusedSignal(): boolean {
     return this.#refusedSignal !== undefined;
   }
@@ -443,7 +471,7 @@ export class HttpSteps {
   async refuseSignal(name: string, error: string, trail: readonly string[]): Promise<boolean> {
     const wait = await this.signalledWait(name);
     const { firstIndex, opening } = this.#stored(name)!;
-    if (this.#start.isCancelled || this.#link.rules < replayRulesConversations) return false;
+    if (this.#start.isCancelled) return false;
     if (firstIndex < this.#start.length && this.#hasPassed(trail)) return false;
     this.#refusedSignal ??= { wait, opening: taskd.Step.encode(opening!).finish(), error };
     return true;
@@ -469,10 +497,10 @@ export class HttpSteps {
     if (!this.#journal.steps.has(name)) this.#past?.begins(name);
   }
 
-  /** Says which of the names in the trail must wait. Those in `catchUp` never do. */
-  check(trail: readonly string[], catchUp: readonly string[]): Promise<PastCheck['comparison']> {
+  /** Says which of the names in the trail must wait. */
+  check(request: CheckRequest): Promise<PastCheck['comparison']> {
     const fits = { fits: true, held: [], missing: [] };
-    return this.#mutex.run(async () => this.#past?.comparison(this.#journal, trail, catchUp) ?? fits);
+    return this.#mutex.run(async () => this.#past?.comparison(request) ?? fits);
   }
 
   /**
@@ -488,7 +516,7 @@ export class HttpSteps {
         const value = Buffer.from(String(!isCatchUp));
         const flags = { ...(trail && { inOrder: true }), ...(isCatchUp && { isCatchUp }) };
         const step = { kind: StepKind.STEP_KIND_RESULT, name, value, ...flags };
-        this.#past?.storing(step);
+        this.#past?.storing(step, !followed(this.#journal, this.#start, trail ?? this.#inferred).mayBeRedone);
         await this.#link.store(step);
       }
       return Buffer.from(this.tell(name).outcome?.value ?? []).toString() === 'true';
@@ -496,12 +524,17 @@ export class HttpSteps {
   }
 
   /** For the report of a suspension or a failure. */
-  leftOff(how: 'suspends' | 'fails', mismatch?: Pick<LeftOff, 'step' | 'missing'>): LeftOff | undefined {
+  leftOff(how: 'suspends' | 'fails', { mismatch, widened: asked = [] }: Leaving = {}): LeftOff | undefined {
     const refused = how === 'suspends' && this.#refusedSignal && { refusedSignal: this.#refusedSignal };
     if (this.#past === undefined) return refused || undefined;
     const underWay = this.#past.leftUnderWay(how === 'fails' ? redoableNames(this.#journal) : []);
     if (refused) return { underWay, ...refused };
-    return underWay.length === 0 && mismatch === undefined ? undefined : { underWay, ...mismatch };
+    if (mismatch !== undefined) {
+      const stored = mismatch.step === mismatch.missing ? undefined : this.#stored(mismatch.missing);
+      return { underWay, step: mismatch.step, missing: stored ? nameToRemove(stored) : mismatch.missing };
+    }
+    const widened = asked.flatMap((step) => widenedWait(this.#stored(step.name)!, step) ?? []);
+    return underWay.length + widened.length === 0 ? undefined : { underWay, widened };
   }
 
   /** For the report of a failure. Without a trail, the last step is taken to have ended the code, if it has failed. */

@@ -22,11 +22,11 @@ import type { Succession } from '../../worker/proxy.js';
 import type { StandInDriver } from '../../worker/stand-in-driver.js';
 import type { Uses } from '../../worker/steps/journal-link.js';
 import type { AcceptedJson } from './accepted-shape.js';
-import { HttpExecution, type Mismatch, type StepUse } from './http-execution.js';
+import { HttpExecution, type StepUse } from './http-execution.js';
 import { refused } from './http-journal.js';
 import type { OpenUndo } from './http-marks.js';
 import { HttpPreparations } from './http-preparations.js';
-import type { FailureFacts } from './http-steps.js';
+import type { FailureFacts, Leaving } from './http-steps.js';
 import { RunsAhead } from './runs-ahead.js';
 import { SharedRequests } from './shared-requests.js';
 import type { ToldStep } from './told-steps.js';
@@ -197,6 +197,7 @@ export class HttpWorker {
       announcesSteps = false,
       undoesSteps = false,
       checksSteps = false,
+      lacksRemoved = false,
       loadsValues = false,
       beginsStepsAfterCancel = false,
       slots = Number.POSITIVE_INFINITY,
@@ -207,7 +208,7 @@ export class HttpWorker {
   ) {
     this.id = id;
     this.#usesSteps = steps;
-    this.#stepUse = { announcesSteps, undoesSteps, checksSteps, loadsValues, beginsStepsAfterCancel };
+    this.#stepUse = { announcesSteps, undoesSteps, checksSteps, lacksRemoved, loadsValues, beginsStepsAfterCancel };
     this.#slots = slots;
     this.#heldStepBytesMax = heldStepBytesMax;
     this.batches = batches ?? new Map();
@@ -421,12 +422,12 @@ export class HttpWorker {
   }
 
   /** Reports that a run only waits, may not begin its next step, or was throttled in one. Settles like `succeeded`. */
-  async suspend(token: number, throttle?: Report, knownEntries = 0, mismatch?: Mismatch): Promise<void> {
-    await this.withSteps(token, (execution) => execution.checkSuspension(throttle, mismatch));
+  async suspend(token: number, throttle?: Report, knownEntries = 0, leaving: Leaving = {}): Promise<void> {
+    await this.withSteps(token, (execution) => execution.checkSuspension(throttle, leaving));
     const run = this.#removeForReport(token);
     this.#wakers.set(token, wakerOf(run));
     run.execution!.steps.knows(knownEntries);
-    run.execution!.suspend(throttle, mismatch);
+    run.execution!.suspend(throttle, leaving);
     await this.#stored(run);
   }
 

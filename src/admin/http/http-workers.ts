@@ -5,6 +5,8 @@ import { shown } from '../../base/options.js';
 import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
 import { checkName } from '../../model/job-definition.js';
+import { libraryRulesOf } from '../../model/releases.js';
+import { replayRulesCancels } from '../../model/replay-rules.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { failAfter } from '../../runtime/waiting.js';
 import type { WorkerProfile } from '../../worker/owner-session.js';
@@ -122,6 +124,7 @@ export class HttpWorkers {
       ...profile,
       // The Python library of 0.5.0 logs in like this. It marks a step as not cancellable only while its run is undoing.
       beginsStepsAfterCancel: isResumable && !profile.software,
+      lacksRemoved: isResumable && !!profile.software && libraryRulesOf(profile.software) < replayRulesCancels,
       heldStepBytesMax: isAmple(this.#server) ? undefined : runArgumentsBytesMax,
       batches,
       resumption,

@@ -4,6 +4,7 @@ import type { JournalReader } from '../../model/journal/journal-reader.js';
 import { type ListedStep, listedStep } from '../../model/journal/listed-step.js';
 import type { StoredStep } from '../../model/journal/stored-step.js';
 import { stepKey } from '../../model/step-keys.js';
+import { hasMetAddedLimit, hasTimeLimit, mayWiden } from '../../model/widening.js';
 import { isLoadable, type JournalStart, placeOfValue } from '../../worker/steps/journal-link.js';
 
 export interface ToldStep extends ListedStep {
@@ -12,10 +13,18 @@ export interface ToldStep extends ListedStep {
   /** The index of its last entry, and its place among the outcomes. Absent if it has no entry. */
   readonly order?: { readonly index: number; readonly place: number };
   /** A wait with a list has `signals`. It has a `signal` once one has closed it. */
-  readonly wait?: { readonly signal?: string; readonly signals?: string[]; readonly number: number };
+  readonly wait?: {
+    readonly signal?: string;
+    readonly signals?: string[];
+    readonly number: number;
+    readonly addedSignals?: string[];
+    readonly addedSignal?: string;
+  };
+  /** Set if the code may add signals or a time limit to this wait. */
+  readonly widening?: { readonly mayWiden: true; readonly hasTimeLimit: boolean };
   /** The code has cancelled it. */
   readonly isOwnCancel?: true;
-  /** For a wait that has taken a signal: code that no longer waits for that signal must suspend the run with a mismatch. */
+  /** For a wait that has taken a signal, or has met an added time limit: code that lacks this must suspend the run with a mismatch. */
   readonly mustFit?: true;
   /** As in its first entry. `isAside` is the API's name for `Step.is_catch_up`. */
   readonly checks?: { readonly isChecked: true } | { readonly isAside: true };
@@ -46,6 +55,8 @@ export class ToldSteps {
   readonly #untold = new Set<StoredStep>();
   /** The indexes of the entries that have ended waits since a worker last stored one. */
   #closings: number[] = [];
+  /** The index of the last entry that an earlier execution has stored. */
+  #lastStored = -1;
   /**
    * The places of such entries, if the next worker did not keep their order. Its code may have chosen any of them as the
    * winner of a race, and makes the same choice again only if it gets them together. So they share a place.
@@ -66,6 +77,7 @@ export class ToldSteps {
     const index = stored.lastIndex;
     this.#changed[index] = stored;
     this.#untold.add(stored);
+    if (id !== 0 && index < this.#start.length) this.#lastStored = index;
     if (id === 0) this.#closings.push(index);
     else if (!step.isCancel) {
       if (!step.inOrder) for (const each of this.#closings) this.#sharedPlaces.set(each, index);
@@ -130,12 +142,17 @@ export class ToldSteps {
     const { undoes } = listed.step;
     const loadable = this.#loadable.get(stored);
     const isDue = state === 'try due';
+    const { seenEntries = 0, checkedFrom = 0 } = this.#start;
+    const isWidenable =
+      this.#checks && this.#start.mayWiden && mayWiden(stored, Math.max(seenEntries, this.#lastStored));
+    const mustFit = this.#checks && (stored.hasSignal || hasMetAddedLimit(stored)) && stored.firstId >= checkedFrom;
     return {
       ...listed,
       isSeen: this.isSeen(stored),
       order: { index, place: this.#sharedPlaces.get(index) ?? stored.place },
       ...(stored.isCatchUp ? { checks: { isAside: true } } : stored.isChecked && { checks: { isChecked: true } }),
-      ...(this.#checks && stored.hasSignal && stored.firstId >= (this.#start.checkedFrom ?? 0) && { mustFit: true }),
+      ...(mustFit && { mustFit }),
+      ...(isWidenable && { widening: { mayWiden: true, hasTimeLimit: hasTimeLimit(stored.opening!) } }),
       ...(loadable && { loadable }),
       ...(state === 'cancelled by its code' && { isOwnCancel: true }),
       ...(stored.signals && { wait: waitOf(stored) }),
@@ -147,9 +164,12 @@ export class ToldSteps {
   }
 }
 
-function waitOf({ name, signals, outcome, hasSignal }: StoredStep): NonNullable<ToldStep['wait']> {
-  const { names, isList } = signals!;
+function waitOf({ name, signals, opening, takenSignal }: StoredStep): NonNullable<ToldStep['wait']> {
+  const added = opening?.widening?.names ?? [];
+  const names = signals!.names.filter((each) => !added.includes(each));
+  const isAdded = takenSignal !== undefined && added.includes(takenSignal);
+  const additions = added.length > 0 && { addedSignals: added, ...(isAdded && { addedSignal: takenSignal }) };
   const number = Number(/ #(\d+)$/.exec(name)?.[1] ?? 1);
-  if (!isList) return { signal: names[0]!, number: names[0] === name ? 1 : number };
-  return { signals: [...names], number, ...(hasSignal && outcome!.signalName && { signal: outcome!.signalName }) };
+  if (!signals!.isList) return { signal: names[0]!, number: names[0] === name ? 1 : number, ...additions };
+  return { signals: names, number, ...(takenSignal && { signal: takenSignal }), ...additions };
 }

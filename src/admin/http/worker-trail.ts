@@ -6,7 +6,8 @@
 import type { JournalReader } from '../../model/journal/journal-reader.js';
 import type { StoredStep } from '../../model/journal/stored-step.js';
 import { type Past, Trail, Visit } from '../../model/journal/trail.js';
-import { type PastCheck, patchPrefix } from '../../model/past-check.js';
+import type { PastCheck } from '../../model/past-check.js';
+import { patchPrefix } from '../../model/step-keys.js';
 
 /** `checked.check` is told of each request. `checked.catchUp` has the names that will be stored with `Step.is_catch_up`. */
 export function followed(

@@ -1,6 +1,7 @@
 /** Turns the entries of a run's journal into its steps, for workers, for the HTTP API and for the list that users see. */
 import { taskd } from '../../net/wire/generated/messages.js';
 import { childEndOf, isMarking, Marks } from '../marks.js';
+import { hasTimeLimit } from '../widening.js';
 import type { JournalEntry } from './entry.js';
 import { StoredStep } from './stored-step.js';
 
@@ -71,8 +72,7 @@ export class JournalReader {
 
   #opened(stored: StoredStep): void {
     this.open.add(stored);
-    const { delayMs, untilMs } = stored.opening!;
-    this.hasTimers ||= stored.kind !== 'step' && (delayMs ?? untilMs) != null;
+    this.hasTimers ||= stored.kind !== 'step' && hasTimeLimit(stored.opening!);
   }
 
   #mark({ kind }: StoredStep, { id, step }: JournalEntry): void {

@@ -25,15 +25,17 @@ export type StepEnd = 'succeeded' | 'timed out' | 'failed' | 'cancelled' | 'canc
 
 /** The signals that a wait takes. */
 export interface AwaitedSignals {
+  /** Those that newer code has added come last. */
   readonly names: readonly string[];
   /** True if the code gave a list, even of one name. */
   readonly isList: boolean;
   readonly about: string;
 }
 
-export function awaitedSignals({ name, signalName, signalNames, about }: Step): AwaitedSignals {
+export function awaitedSignals({ name, signalName, signalNames, about, widening }: Step): AwaitedSignals {
   const isList = !!signalNames?.length;
-  return { names: isList ? signalNames : [signalName || name!], isList, about: about ?? '' };
+  const names = isList ? signalNames : [signalName || name!];
+  return { names: widening?.names ? [...names, ...widening.names] : names, isList, about: about ?? '' };
 }
 
 /** Only `JournalReader` calls `add`. */
@@ -109,6 +111,10 @@ export class StoredStep {
 
   get hasSignal(): boolean {
     return this.outcome?.kind === StepKind.STEP_KIND_SIGNAL;
+  }
+
+  get takenSignal(): string | undefined {
+    return this.hasSignal ? this.outcome!.signalName || this.signals!.names[0] : undefined;
   }
 
   /** Such a child may have undone its steps, so their keys must not be used again. */

@@ -70,22 +70,33 @@ export class Trail<V extends Visit = Visit> {
   asks = 0;
   /** The highest place among the outcomes that the code has got, except those that catch up. */
   latest = -1;
+  /** The name of the step with that outcome. */
+  latestName = '';
   hasGotCancel = false;
   readonly #past: Past;
   readonly #check: PastCheck | undefined;
   /** How far the code has come among the entries of earlier executions. */
   #reach = -1;
+  /** The same, without the outcomes that catch up. */
+  #reachInPlace = -1;
   /** True if the latest outcome belongs to something that this execution has begun. */
   #isOnNewWork = false;
   /** The number of requests at the latest outcome. */
   #asksBefore = 0;
   #isAfterFailure = false;
+  /** The number of requests at the latest failure, until a later request has its outcome. */
+  #asksAtFailure = Number.POSITIVE_INFINITY;
 
   /** `check` is told of each request. */
   constructor(journal: JournalReader, past: Past, check?: PastCheck) {
     this.journal = journal;
     this.#past = past;
     this.#check = check;
+  }
+
+  /** True if a retry or a replay may redo a failure that the code has got. The code may then never come to this place. */
+  get mayBeRedone(): boolean {
+    return this.#asksAtFailure <= this.asks;
   }
 
   /** `isReaction` is false after the processor's end, so that a replay may still redo the step that has failed. */
@@ -107,12 +118,16 @@ export class Trail<V extends Visit = Visit> {
     this.#asksBefore = visit.asksBefore = this.asks;
     this.#isOnNewWork = stored === undefined || stored.firstIndex >= this.#past.length;
     // A signal may overtake a timer, but no execution can have gone on from it before its entry existed.
-    if (!this.#isOnNewWork) this.#reach = Math.max(this.#reach, stored!.hasSignal ? stored!.lastIndex : place);
+    const reach = this.#isOnNewWork ? -1 : stored!.hasSignal ? stored!.lastIndex : place;
+    this.#reach = Math.max(this.#reach, reach);
+    if (!visit.isCatchUp) this.#reachInPlace = Math.max(this.#reachInPlace, reach);
     // A note, or a wait that is not cancellable, may be part of the code's reaction to a failure.
     const isInBetween =
       stored?.isNote || (stored?.isUncancellable && (stored.kind === 'sleep' || stored.kind === 'waitFor'));
     if (!isInBetween) this.#isAfterFailure = end === 'failed' && place >= this.latest;
-    if (!visit.isCatchUp) this.latest = Math.max(this.latest, place);
+    if (end === 'failed') this.#asksAtFailure = this.asks;
+    else if (visit.askNumber > this.#asksAtFailure) this.#asksAtFailure = Number.POSITIVE_INFINITY;
+    if (!visit.isCatchUp && place >= this.latest) [this.latest, this.latestName] = [place, visit.name];
     this.hasGotCancel ||= end === 'cancelled';
   }
 
@@ -123,8 +138,10 @@ export class Trail<V extends Visit = Visit> {
    */
   hasPassed(isPrompt: boolean, isOrderKnown = true): boolean {
     if (!this.#isOnNewWork && this.#wasSuspendedLater(isPrompt)) return true;
-    for (const { name, firstIndex } of this.journal.steps.values()) {
-      if (firstIndex <= this.#reach || firstIndex >= this.#past.length || name === cancelName) continue;
+    for (const { name, firstIndex, isCatchUp } of this.journal.steps.values()) {
+      // What catches up may have been stored long after the steps that follow it.
+      const reach = isCatchUp ? this.#reach : this.#reachInPlace;
+      if (firstIndex <= reach || firstIndex >= this.#past.length || name === cancelName) continue;
       const visit = this.visits.get(name);
       if (visit === undefined || (isPrompt && isOrderKnown && visit.askNumber > this.#asksBefore)) return true;
     }

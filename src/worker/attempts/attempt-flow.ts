@@ -74,6 +74,7 @@ export class AttemptFlow {
       isCancelled: head?.isCancelled ?? false,
       isUndoing: head?.isUndoing ?? false,
       beginsStepsAfterCancel: head?.beginsStepsAfterCancel ?? false,
+      mayWiden: head?.mayWiden ?? false,
       error: head?.error ?? '',
       errorCopy: head?.errorCopy ?? '',
       stableRun: head?.stableRun ?? undefined,

@@ -240,6 +240,7 @@ function reportBytes(report: Report): number {
       ? 4 * (leftOff.underWay?.length ?? 0) + 3 * ((leftOff.step?.length ?? 0) + (leftOff.missing?.length ?? 0))
       : 0) +
     (report.droppedField ? 3 * (report.droppedField.field!.length + (report.droppedField.signal?.length ?? 0)) : 0) +
+    (leftOff?.widened?.reduce((bytes, each) => bytes + taskd.WidenedWait.encode(each).len + 4, 0) ?? 0) +
     (report.result?.length ?? 0) +
     (report.accepted?.defaults?.length ?? 0) +
     3 *

@@ -56,7 +56,7 @@ export async function loadProcessor(url: string, name: string, codec?: PayloadCo
 /** True for a `SchemaProcessor`, whose properties are not processors of their own. */
 function hasOptions(holder: Record<string, unknown> | undefined): boolean {
   if (typeof holder?.['run'] !== 'function') return false;
-  return isStandardSchema(holder['schema']) || 'stepRetry' in holder || 'catchUp' in holder;
+  return isStandardSchema(holder['schema']) || ['stepRetry', 'catchUp', 'removed'].some((name) => name in holder);
 }
 
 /**

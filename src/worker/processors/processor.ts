@@ -225,9 +225,16 @@ export interface StepDefaults {
   readonly stepRetry?: Retry;
   /**
    * The `catchUp` of each step, call, sleep and wait that has none of its own. Use it for a flow whose steps depend on
-   * something outside steps, such as a list that it reads in each execution. A processor's value replaces the worker's.
+   * something outside steps, such as a list that it reads in each execution. Such a flow may also skip any stored step. A
+   * processor's value replaces the worker's.
    */
   readonly catchUp?: boolean | undefined;
+  /**
+   * The names of the steps, calls, sleeps, signals and patches that the code no longer asks for, at most 1,000. A name that
+   * ends in `*` stands for all that begin like it. A run that has stored anything else that the code skips is held. A
+   * processor's list replaces the worker's.
+   */
+  readonly removed?: readonly string[] | undefined;
 }
 
 /**
@@ -270,14 +277,14 @@ export interface SchemaProcessor<I = unknown, O = I, R = unknown, C = TaskContex
   readonly batch?: undefined;
 }
 
-/** A function with `stepRetry`, `catchUp` or both: see `StepDefaults`. */
+/** A function with `stepRetry`, `catchUp` or `removed`: see `StepDefaults`. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export type FlowProcessor<A = any, R = unknown, C = TaskContext> = StepDefaults & {
   readonly run: JsonProcessor<A, R, C>;
   readonly bytes?: undefined;
   readonly schema?: undefined;
   readonly batch?: undefined;
-} & ({ readonly stepRetry: Retry } | { readonly catchUp: boolean });
+} & ({ readonly stepRetry: Retry } | { readonly catchUp: boolean } | { readonly removed: readonly string[] });
 
 /**
  * A processor that gets several runs in one call, which takes one slot. Clients submit single items, and each run keeps
@@ -291,6 +298,7 @@ export interface BatchProcessor<A = any, R = unknown, C = TaskContext> {
   readonly bytes?: undefined;
   readonly stepRetry?: undefined;
   readonly catchUp?: undefined;
+  readonly removed?: undefined;
   /**
    * Checks each item, as in a `SchemaProcessor`. An item that doesn't match is left out of the call. With a schema, the
    * compiler can't infer the parameters of `run`, so write their types.

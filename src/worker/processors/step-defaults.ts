@@ -1,16 +1,23 @@
-/** The options `stepRetry` and `catchUp` of workers and processors. */
+/** The options `stepRetry`, `catchUp` and `removed` of workers and processors. */
 import { checkBoolean } from '../../base/option-values.js';
 import { checkRetry } from '../../model/job-definition.js';
+import { checkRemoved } from '../../model/removed.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import type { Processor, StepDefaults, TaskContext } from './processor.js';
 
 /** Returns the options that workers or processors have set. Later ones win. Throws INVALID if one is wrong. */
 export function stepDefaultsOf(...holders: unknown[]): StepDefaults {
   return holders.reduce((defaults: StepDefaults, holder) => {
-    const { stepRetry, catchUp } = (holder ?? {}) as StepDefaults;
+    const { stepRetry, catchUp, removed } = (holder ?? {}) as StepDefaults;
     checkRetry(stepRetry, 'stepRetry');
     checkBoolean(catchUp, 'catchUp');
-    return Object.assign(defaults, stepRetry && { stepRetry }, catchUp !== undefined && { catchUp });
+    checkRemoved(removed);
+    return Object.assign(
+      defaults,
+      stepRetry && { stepRetry },
+      catchUp !== undefined && { catchUp },
+      removed && { removed },
+    );
   }, {});
 }
 

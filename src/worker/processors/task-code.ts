@@ -8,6 +8,7 @@ import { checkOptions, isGeneratorFunction, type OptionNames, shown } from '../.
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
 import { type DeclaredTask, type Fields, isTask, partsOf } from '../../model/declared-task.js';
 import { checkRetry } from '../../model/job-definition.js';
+import { checkRemoved } from '../../model/removed.js';
 import { isStandardSchema } from '../../model/schema-check.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import { checkSignalSchemas, type SignalSchemas } from '../../model/task-signals.js';
@@ -50,11 +51,12 @@ const fileOptions: OptionNames<FileProcessor> = {
   slots: true,
   stepRetry: true,
   catchUp: true,
+  removed: true,
 };
 const functionNames = ['run', 'process', 'start', 'close'];
 /** The options that can't be combined with each key. */
 const conflicts = {
-  batch: ['slots', 'file', 'stepRetry', 'catchUp', 'signals'],
+  batch: ['slots', 'file', 'stepRetry', 'catchUp', 'removed', 'signals'],
   bytes: ['schema'],
   file: ['start', 'close'],
 };
@@ -77,7 +79,7 @@ export function codeOf(name: string, given: unknown): TaskCode {
 function codeOfObject(what: string, given: Fields): TaskCode {
   const isFile = 'file' in given && !isManaged(given);
   if (isFile) checkOptions(given, what, fileOptions);
-  const names = isFile ? Object.keys(fileOptions) : [...optionsOfForm(given), 'stepRetry', 'catchUp'];
+  const names = isFile ? Object.keys(fileOptions) : [...optionsOfForm(given), 'stepRetry', 'catchUp', 'removed'];
   const options = Object.fromEntries(
     names.filter((name) => given[name] !== undefined).map((name) => [name, given[name]]),
   );
@@ -110,7 +112,7 @@ export function checkCode(what: string, options: Fields): void {
 }
 
 function checkValues(options: Fields): void {
-  const { schema, signals, slots, runIn = 'inline', file, bytes, stepRetry, catchUp } = options as TaskCode;
+  const { schema, signals, slots, runIn = 'inline', file, bytes, stepRetry, catchUp, removed } = options as TaskCode;
   for (const name of functionNames) {
     const problem = options[name] === undefined ? '' : functionProblem(options[name], 'a function');
     if (problem !== '') throw invalid(`${name} ${problem}`);
@@ -125,6 +127,7 @@ function checkValues(options: Fields): void {
   checkBoolean(bytes, 'bytes');
   checkRetry(stepRetry, 'stepRetry');
   checkBoolean(catchUp, 'catchUp');
+  checkRemoved(removed);
   if (!['inline', 'thread', 'process'].includes(runIn)) {
     throw invalid(`runIn is ${shown(runIn)}: choose "inline", "thread" or "process"`);
   }

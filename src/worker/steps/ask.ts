@@ -64,8 +64,6 @@ export class Ask {
   declare uses?: Uses;
   /** Only for a `waitFor`: its name or its list. */
   declare signals?: string | readonly string[];
-  /** Only for a `waitFor` that is stored: the signals of that entry. */
-  declare storedSignals?: readonly string[] | undefined;
   declare isNote?: true;
   declare isTime?: true;
   /** It stands for a call of `restart` after a cancel. */

@@ -17,6 +17,7 @@ import { decodePayload, isJson, type PayloadFormat, resultValue } from '../../mo
 import { patchName, replyName, restartName, statusName, timeName, undoName } from '../../model/step-keys.js';
 import { signalSchema } from '../../model/task-signals.js';
 import { noClasses } from '../../model/values/classes.js';
+import { hasMetAddedLimit, hasTimeLimit } from '../../model/widening.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
@@ -26,7 +27,7 @@ import { Ask, type AskOwner, type NoteKind, type Shared } from './ask.js';
 import type { Hand } from './core/execution-core.js';
 import type { Slot, SlotKind } from './core/slot.js';
 import { ErrorClassifier } from './error-classifier.js';
-import type { Step } from './journal-link.js';
+import type { LeftOff, Step } from './journal-link.js';
 import { type BadSignal, messageOf } from './messages.js';
 import { RestartChildren } from './restart-children.js';
 import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
@@ -110,16 +111,16 @@ export class Asks implements AskOwner {
 
   /** For a call of `now`. */
   addTime(): Promise<unknown> {
-    const { attempt, core } = this.#shared;
+    const { core } = this.#shared;
     const ask = new Ask('step', timeName(1), this.#hands, this);
     try {
       this.#checkAllowed('now', ask.name);
       const { isPrompt } = core;
-      ask.find = () => core.numbered.time(isPrompt ? core.trail.latest : -1);
+      const afterStep = isPrompt ? core.trail.latestName : null;
+      ask.find = () => core.numbered.time(core.trail, isPrompt);
       ask.isCancellable = false;
-      ask.isTime = true;
-      if (attempt.flow.defaults.catchUp) ask.isCatchUp = true;
-      ask.begin = () => ({ kind: StepKind.STEP_KIND_RESULT, name: ask.name });
+      ask.isTime = ask.isCatchUp = true;
+      ask.begin = () => ({ kind: StepKind.STEP_KIND_RESULT, name: ask.name, afterStep });
       this.#accept(ask);
     } catch (error) {
       ask.reject(error);
@@ -257,6 +258,9 @@ export class Asks implements AskOwner {
     const ask = slot.ask!;
     this.#hands++;
     this.#shared.unsettled.delete(ask);
+    const isUnexpected = slot.stored && hasMetAddedLimit(slot.stored) && !hasTimeLimit(ask.begin!()!);
+    if (isUnexpected && this.#shared.core.mustFit(slot))
+      return void this.#leave(ask, { step: slot.name, missing: slot.name });
     ask.begin = undefined;
     if (outcome.isCancel && slot.follows === 'a failure') this.#noteRefusal(slot);
     if (outcome.kind === StepKind.STEP_KIND_SIGNAL) return this.#handSignal(ask, outcome);
@@ -286,6 +290,12 @@ export class Asks implements AskOwner {
     return undefined;
   }
 
+  /** The code must not get the outcome that was handed out for this request. */
+  #leave(ask: Ask, leftOff: LeftOff): void {
+    this.#shared.unsettled.add(ask);
+    this.#shared.core.leave(leftOff);
+  }
+
   #handSignal(ask: Ask, signal: Step): Promise<void> | undefined {
     const refuse = (error: unknown): void => {
       if (error instanceof AttemptStopped) {
@@ -294,10 +304,7 @@ export class Asks implements AskOwner {
         ask.reject(error);
       } else this.#refuse(ask, error, `waitFor "${ask.name}" has failed`);
     };
-    const leave: BadSignal = (leftOff) => {
-      this.#shared.unsettled.add(ask);
-      this.#shared.core.leave(leftOff);
-    };
+    const leave: BadSignal = (leftOff) => this.#leave(ask, leftOff);
     const give = (message: unknown): void => void (message !== undefined && ask.fulfil(message));
     try {
       const message = messageOf(this.#shared, ask, signal, leave);
@@ -416,9 +423,8 @@ export class Asks implements AskOwner {
     ask.name = step.name!;
     ask.find = () => {
       const found = this.#shared.core.numbered.wait(signals, about, number, ask.isCancellable);
-      ask.storedSignals = found.signals;
-      if (!isList && found.name !== signals) step.signalName = signals;
-      return (step.name = found.name);
+      if (!isList && found !== signals) step.signalName = signals;
+      return (step.name = found);
     };
     if (isList) this.#listWaits = number;
     else numbers.set(signals, number);
@@ -446,7 +452,7 @@ export class Asks implements AskOwner {
     const { core, unsettled } = this.#shared;
     const { kind } = ask;
     const name = ask.find === undefined ? ask.name : (ask.name = ask.find());
-    let slot: Slot<Ask>;
+    let slot: Slot<Ask> | undefined;
     try {
       if (ask.find !== undefined) {
         checkUnusedName(this.#names, name);
@@ -458,7 +464,9 @@ export class Asks implements AskOwner {
       ask.reject(error);
       return;
     }
+    if (slot === undefined) return;
     ask.slot = slot;
+    if (kind === 'waitFor') core.widen(slot, ask.begin!()!);
     if (isAwaitedAtAll(ask)) core.outcomes.await(slot);
     this.onEntered?.(ask);
     if (slot.follows === 'the cancel' && core.getsCancel(slot)) this.#noteRefusal(slot);

@@ -12,6 +12,7 @@ import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import type { PastCheck } from '../../model/past-check.js';
+import { everything } from '../../model/removed.js';
 import { patchName } from '../../model/step-keys.js';
 import { openingKinds } from '../../model/step-kinds.js';
 import { compensationMsMax, stepsMax, undoingStepsMax } from '../../model/steps.js';
@@ -76,7 +77,7 @@ export class Execution {
   #onFit: (() => void) | undefined;
 
   constructor(attempt: ExecutingAttempt) {
-    const { link, start } = attempt.flow;
+    const { link, start, defaults } = attempt.flow;
     const { clock } = attempt.stepHost!;
     const span = attempt.span ?? (attempt.traceparent ? Span.remote(attempt.traceparent) : undefined);
     const spans = span && new StepSpans(attempt, span, start, clock);
@@ -88,6 +89,7 @@ export class Execution {
         spans?.applied(entry, index);
         this.#undoing?.applied(entry, stored);
       },
+      defaults.catchUp ? everything : defaults.removed,
     ));
     this.#shared = {
       attempt,

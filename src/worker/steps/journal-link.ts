@@ -36,6 +36,7 @@ export interface JournalStart extends CheckedPast, RunOrigin {
   readonly isCancelled: boolean;
   readonly isUndoing?: boolean;
   readonly beginsStepsAfterCancel?: boolean;
+  readonly mayWiden?: boolean;
   readonly error?: string;
   readonly errorCopy?: string;
   readonly seenEntries?: number;
@@ -73,8 +74,6 @@ export interface JournalPage {
   readonly entries: readonly JournalEntry[];
   readonly length: number;
   readonly refusal?: Refusal;
-  /** The replay rules of the run's shard. Default: the newest. */
-  readonly rules?: number;
 }
 
 /** A cost for each budget, sorted by name. See `checkedUses` and `checkedUsed`. */

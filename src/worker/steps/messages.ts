@@ -21,7 +21,7 @@ export function messageOf(shared: Shared, ask: Ask, signal: Step, leave: BadSign
   const { core } = shared;
   const slot = ask.slot!;
   const awaited = [ask.signals!].flat();
-  const name = signal.signalName || (ask.storedSignals ?? awaited)[0]!;
+  const name = slot.stored!.takenSignal!;
   if (!awaited.includes(name)) {
     if (core.mustFit(slot)) return void leave(waitMismatch(awaited, name));
     if (shared.attempt.flow.start.isCancelled) throw neverUnhandled(new AttemptStopped('cancelled'));

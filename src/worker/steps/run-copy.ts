@@ -59,7 +59,7 @@ export class RunCopy implements Pick<JournalLink, 'store' | 'read'> {
   private constructor(run: Run, head: taskd.JournalHead.$Properties, entries: JournalEntry[], after: Related['after']) {
     const { key, labels, fireMs, part, parts, caller } = run;
     this.run = run;
-    this.#head = head;
+    this.#head = { ...head, mayWiden: false };
     this.#entries = entries;
     this.#related = definedFields({ key, labels, fireMs, part, parts, caller, after });
     this.#lastId = entries.reduce((last, { id }) => Math.max(last, id), 0);

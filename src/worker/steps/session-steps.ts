@@ -378,7 +378,7 @@ export class SessionSteps implements StepHost<Attempt> {
   /** The HTTP API also works while the servers' upgrade is incomplete. An older scheduler would store a step without the fields that it doesn't know. */
   async #rulesRefusal(lease: Lease, steps: readonly Step[]): Promise<Refusal | undefined> {
     try {
-      this.#rules = (await this.#readNow(lease, lease.length)).rules;
+      await this.#readNow(lease, lease.length);
     } catch (error) {
       return refusalOf(error, "the steps can't be stored");
     }
@@ -519,7 +519,7 @@ export class SessionSteps implements StepHost<Attempt> {
       lease.lastEntryMs = entries.at(-1)?.appendMs ?? lease.lastEntryMs;
       lease.known = Math.max(lease.known, from + entries.length);
       if (from < lease.length && entries.length === 0) this.#stalled(lease);
-      return { entries, length, rules: this.#rules };
+      return { entries, length };
     } catch (error) {
       return { entries: [], length: 0, refusal: refusalOf(error, unreadable) };
     }

@@ -116,6 +116,6 @@ export function givenUp(mismatch: PastCheck['mismatch'] | undefined): Error {
   const text =
     mismatch === undefined
       ? 'this worker refuses a signal, so the run goes on in another execution'
-      : `the code has come to the new step "${mismatch.step}", but not to the stored step "${mismatch.missing}", so the run waits for code that fits it`;
+      : `at "${mismatch.step}", the code does not fit the stored step "${mismatch.missing}", so the run waits for code that does`;
   return neverUnhandled(new AttemptStopped('lease-lost', text));
 }

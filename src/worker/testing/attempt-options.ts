@@ -109,6 +109,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   children: true,
   stepRetry: true,
   catchUp: true,
+  removed: true,
   retries: true,
   budgets: true,
   drive: true,

@@ -30,6 +30,8 @@ import {
 /** The processors besides `flow`, and their options. */
 export const processorOptions = {
   stepRetry: { stepRetry: { attemptsMax: 3, delaysMs: [1_200_000] } },
+  removed: { removed: ['survey', 'item *', 'tax', 'grace', 'fax'] },
+  catchUp: { catchUp: true },
 } as const;
 
 export default function flow(script: Script, context: TaskContext): Promise<unknown> {
@@ -112,7 +114,8 @@ class Flow {
       const { sleep: name, hours, catchUp } = op;
       return context.sleep(name, hours * hourMs, { ...manner, catchUp });
     }
-    if ('waitFor' in op) return context.waitFor(op.waitFor, { about: op.about, ...manner, ...this.#limitOf(op) });
+    if ('waitFor' in op)
+      return context.waitFor(op.waitFor, { about: op.about, catchUp: op.catchUp, ...manner, ...this.#limitOf(op) });
     if ('oldest' in op) return context.waitFor(op.among, this.#limitOf(op));
     if ('reply' in op) {
       const stored = this.#message!.reply(op.reply);

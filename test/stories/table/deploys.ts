@@ -6,6 +6,7 @@ const later: Operation = { sleep: 'later', hours: 4 };
 const patch: Operation = { patched: 'fraud', new: [{ step: 'new check' }], old: [{ step: 'old check' }] };
 
 const [price, pack] = [{ step: 'price' }, { step: 'pack' }] as const;
+const survey = { step: 'survey' } as const;
 const cancelHeld = { hour: 3, cancel: true, isHeld: true } as const;
 
 /** The code before a pause changes, and the new code begins nothing. */
@@ -18,12 +19,161 @@ function held(change: string, before: Code, after: Code, did: NonNullable<Effect
   };
 }
 
+/** The option `removed` lists each of these. */
+const skipped: Record<string, Operation> = {
+  step: survey,
+  call: { call: 'survey', child: [] },
+  sleep: { sleep: 'grace', hours: 1 },
+  wait: { waitFor: 'fax', hours: 1 },
+  patch: { patched: 'tax' },
+};
+
 export const deploys: readonly Story[] = [
   {
     name: 'steps can be removed and reordered, and keep their old results',
-    code: [{ step: 'a' }, { step: 'b' }, { step: 'c' }, pause],
+    option: 'removed',
+    code: [{ step: 'a' }, survey, { step: 'c' }, pause],
     events: [{ waitingAt: 'pause', deploy: [{ step: 'c', returns: 'new' }, { step: 'a' }, pause, { step: 'd' }] }],
-    expect: { state: 'SUCCEEDED', did: ['a', 'b', 'c', 'd'], got: { a: 'a', c: 'c' } },
+    expect: { state: 'SUCCEEDED', did: ['a', 'survey', 'c', 'd'], got: { a: 'a', c: 'c' } },
+  },
+  ...Object.entries(skipped).flatMap(([kind, operation]): Story[] => {
+    const code = [operation, price, later];
+    const events = (deploy: Code) => [{ waitingAt: 'later', deploy }] as const;
+    const state = 'SUCCEEDED';
+    return [
+      ...Object.entries({ 'goes on': [price, later, pack], returns: [price, later] }).map(
+        ([how, deploy]): Story => ({
+          name: `code that skips a stored ${kind} and ${how} is held`,
+          code,
+          events: [...events(deploy), { ...cancelHeld, hour: 8 }],
+          expect: { state: 'CANCELLED' },
+        }),
+      ),
+      {
+        name: `code may skip a ${kind} that is listed as removed`,
+        option: 'removed',
+        code,
+        events: events([price, later, pack]),
+        expect: { state, result: 'pack' },
+      },
+    ];
+  }),
+  {
+    name: 'a task with catchUp may skip anything',
+    option: 'catchUp',
+    code: [survey, patch, pause, later],
+    events: [{ waitingAt: 'later', deploy: [later, pack] }],
+    expect: { state: 'SUCCEEDED', result: 'pack' },
+  },
+  {
+    name: 'a name with a star stands for the steps of a loop, but for no other',
+    option: 'removed',
+    code: [{ step: 'item 1' }, { step: 'item 2' }, pause, { step: 'items' }, later],
+    events: [
+      { waitingAt: 'pause', deploy: [pause, { step: 'items' }, later] },
+      { waitingAt: 'later', deploy: [pause, later, pack] },
+      { ...cancelHeld, hour: 7 },
+    ],
+    expect: { state: 'CANCELLED', did: ['item 1', 'item 2', 'items'] },
+  },
+  {
+    name: 'older code does not pass over an approval',
+    code: [price, { waitFor: 'approval' }, pack],
+    events: [
+      { waitingAt: 'approval', deploy: [price, pack] },
+      { hour: 1, signal: 'approval', value: false },
+      cancelHeld,
+    ],
+    expect: { state: 'CANCELLED', did: ['price'] },
+  },
+  {
+    name: 'a wait that has taken a removed signal is opened again',
+    option: 'removed',
+    code: [{ oldest: 'one', among: ['mail', 'fax'] }, pause],
+    events: [
+      { hour: 1, signal: 'fax' },
+      { waitingAt: 'pause', deploy: [{ waitFor: 'mail', catchUp: true }, pause] },
+      { hour: 4, signal: 'mail' },
+    ],
+    expect: { state: 'SUCCEEDED', got: { mail: 'mail' } },
+  },
+  {
+    name: 'a replay does not need the patch that only its failure has led to',
+    code: [{ try: [{ step: 'ship', fails: 1, tries: 1 }], catch: [{ patched: 'fraud' }], rethrow: true }, pack],
+    events: [{ hour: 1, replay: true }],
+    expect: { state: 'SUCCEEDED', did: ['ship', 'ship', 'pack'] },
+  },
+  {
+    name: 'an added now holds no run, and the stored times stay with their places',
+    code: [price, pause, { now: 'woke' }, pack, later],
+    events: [
+      { waitingAt: 'later', deploy: [{ now: 'added' }, price, { now: 'too' }, pause, { now: 'woke' }, pack, later] },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['price', 'pack'], got: { added: 6, too: 6, woke: 2 } },
+  },
+  {
+    name: 'a time stays if the step before it and another time are removed',
+    option: 'removed',
+    code: [{ now: 'began' }, pause, survey, { now: 'woke' }, later],
+    events: [{ waitingAt: 'later', deploy: [pause, { now: 'woke' }, later] }],
+    expect: { state: 'SUCCEEDED', got: { woke: 2 } },
+  },
+  {
+    name: 'an open wait takes a signal that the code has added',
+    code: [{ waitFor: 'ok', hours: 5 }],
+    events: [
+      { waitingAt: 'ok', deploy: [{ oldest: 'answer', among: ['ok', 'approval'], hours: 9 }, { now: 'time' }, pause] },
+      { hour: 1, signal: 'approval' },
+    ],
+    expect: { state: 'SUCCEEDED', got: { answer: 'approval: approval', time: 1 }, unreadSignals: 0 },
+  },
+  {
+    name: 'a wait reads an added signal before a later one that has ended it',
+    code: [{ waitFor: 'ask' }],
+    events: [
+      { hour: 1, signal: 'close' },
+      { hour: 2, deploy: ['one', 'two'].map((oldest) => ({ oldest, among: ['ask', 'close'] })) },
+      { hour: 3, signal: 'ask' },
+    ],
+    expect: { state: 'SUCCEEDED', got: { one: 'close: close', two: 'ask: ask' } },
+  },
+  {
+    name: 'an added signal that has come in time wins against the time limit',
+    code: [{ waitFor: 'ok', hours: 3 }],
+    events: [
+      { hour: 1, signal: 'approval' },
+      { hour: 2, deploy: [{ oldest: 'answer', among: ['ok', 'approval'], hours: 3 }] },
+    ],
+    expect: { state: 'SUCCEEDED', got: { answer: 'approval: approval' } },
+  },
+  {
+    name: 'a stored time limit never changes',
+    code: [{ waitFor: 'ok', hours: 3 }],
+    events: [
+      { waitingAt: 'ok', deploy: [{ oldest: 'answer', among: ['ok', 'approval'], hours: 8 }, { now: 'time' }] },
+      { hour: 1, signal: 'other' },
+    ],
+    expect: { state: 'SUCCEEDED', got: { answer: null, time: 3 } },
+  },
+  {
+    name: 'an added time limit counts from the first execution that sees it',
+    code: [{ waitFor: 'ok' }],
+    events: [
+      { waitingAt: 'ok', deploy: [{ waitFor: 'ok', hours: 3 }, { now: 'time' }] },
+      { hour: 1, signal: 'other' },
+    ],
+    expect: { state: 'SUCCEEDED', got: { ok: null, time: 4 } },
+  },
+  {
+    name: 'older code does not get the timeout of an added time limit',
+    code: [{ waitFor: 'ok' }, pack],
+    events: [
+      { waitingAt: 'ok', deploy: [{ waitFor: 'ok', hours: 2 }] },
+      { hour: 1, signal: 'other' },
+      { hour: 2, deploy: [{ waitFor: 'ok' }, pack] },
+      { ...cancelHeld, hour: 5 },
+    ],
+    expect: { state: 'CANCELLED', did: [] },
   },
   held('a renamed step', [price], [{ step: 'price v2' }], ['price']),
   held(
@@ -77,22 +227,20 @@ export const deploys: readonly Story[] = [
     expect: { state: 'SUCCEEDED', did: ['new check', 'pack'] },
   },
   {
-    name: 'code returns without the conditions of its patches, and without its last steps',
-    code: [{ patched: 'grace', new: [{ sleep: 'grace', hours: 1 }] }, patch, price, pause],
-    events: [{ waitingAt: 'pause', deploy: [{ sleep: 'grace', hours: 1 }, { step: 'new check' }] }],
-    expect: { state: 'SUCCEEDED', did: ['new check', 'price'] },
+    name: 'code returns without its last steps, if they are removed',
+    option: 'removed',
+    code: [price, survey, { sleep: 'grace', hours: 1 }],
+    events: [{ waitingAt: 'grace', deploy: [price] }],
+    expect: { state: 'SUCCEEDED', did: ['price', 'survey'], result: 'price' },
   },
   {
-    name: 'the conditions of true patches can be removed, together with a later step',
-    code: [{ patched: 'tax' }, patch, price, pause],
-    events: [{ waitingAt: 'pause', deploy: [{ step: 'new check' }, pause, pack] }],
-    expect: { state: 'SUCCEEDED', did: ['new check', 'price', 'pack'] },
-  },
-  {
-    name: 'the step behind a true patch can be removed if the patch stays',
-    code: [patch, pause],
-    events: [{ waitingAt: 'pause', deploy: [{ patched: 'fraud' }, pause, pack] }],
-    expect: { state: 'SUCCEEDED', did: ['new check', 'pack'] },
+    name: 'a false patch need not be listed as removed',
+    code: [price, pause, later],
+    events: [
+      { waitingAt: 'pause', deploy: [{ patched: 'fraud' }, price, pause, later] },
+      { waitingAt: 'later', deploy: [price, pause, later, pack] },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['price', 'pack'] },
   },
   {
     name: 'a step that is moved before a stored one is held',
@@ -124,12 +272,7 @@ export const deploys: readonly Story[] = [
     ],
     expect: { state: 'CANCELLED', did: ['price', 'audit'] },
   },
-  {
-    name: 'a step runs where only waits have followed',
-    code: [price, pause],
-    events: [{ waitingAt: 'pause', deploy: [price, { step: 'audit' }, pause] }],
-    expect: { state: 'SUCCEEDED', did: ['price', 'audit'] },
-  },
+  held('a step before a stored sleep', [price], [price, { step: 'audit' }], ['price']),
   {
     name: 'a step that has only failed tries can be renamed',
     code: [{ step: 'charge', tries: 2, fails: 1 }],
@@ -138,12 +281,13 @@ export const deploys: readonly Story[] = [
   },
   {
     name: 'a replay goes on after the step before its failure was removed',
-    code: [price, { step: 'ship', fails: 1 }],
+    option: 'removed',
+    code: [survey, { step: 'ship', fails: 1 }],
     events: [
       { hour: 1, deploy: [{ step: 'ship' }] },
       { hour: 2, replay: true },
     ],
-    expect: { state: 'SUCCEEDED', did: ['price', 'ship', 'ship'] },
+    expect: { state: 'SUCCEEDED', did: ['survey', 'ship', 'ship'] },
   },
   {
     name: 'a widened wait keeps its signal and its reply',
@@ -185,10 +329,16 @@ export const deploys: readonly Story[] = [
     expect: { state: 'SUCCEEDED', status: 'done' },
   },
   {
-    name: 'a name cannot change its kind',
-    code: [{ step: 'price' }, pause],
-    events: [{ waitingAt: 'pause', deploy: [{ call: 'price', child: [{ step: 'look up' }] }, pause] }],
-    expect: { state: 'DEAD', did: ['price'], got: { price: ['price', 'throws INVALID'] } },
+    name: 'a name that has changed its kind is held, and undoes nothing',
+    code: [{ step: 'charge', undo: {} }, price, pause],
+    events: [
+      {
+        waitingAt: 'pause',
+        deploy: [{ step: 'charge', undo: {} }, { call: 'price', child: [{ step: 'look up' }] }, pause],
+      },
+      { hour: 3, deploy: [{ step: 'charge', undo: {} }, price, pause], isHeld: true },
+    ],
+    expect: { state: 'SUCCEEDED', did: ['charge', 'price'] },
   },
   {
     name: 'patched is true for a new run, and stays true',
@@ -204,7 +354,7 @@ export const deploys: readonly Story[] = [
   {
     name: 'patched is false for a run that waits just after it',
     code: [{ step: 'price' }, pause],
-    events: [{ waitingAt: 'pause', deploy: [{ step: 'price' }, patch, pause] }],
+    events: [{ waitingAt: 'pause', deploy: [{ step: 'price' }, { patched: 'fraud' }, pause] }],
     expect: { state: 'SUCCEEDED', got: { fraud: false } },
   },
   {
@@ -216,7 +366,10 @@ export const deploys: readonly Story[] = [
   {
     name: 'patched is false for a run that has passed it, also after an added step',
     code: [{ step: 'price' }, pause],
-    events: [{ waitingAt: 'pause', deploy: [{ step: 'price' }, { step: 'audit' }, patch, pause] }],
+    events: [
+      { waitingAt: 'pause', deploy: [price, { step: 'audit', catchUp: true }, pause, later] },
+      { waitingAt: 'later', deploy: [price, { step: 'audit', catchUp: true }, { patched: 'fraud' }, pause, later] },
+    ],
     expect: { state: 'SUCCEEDED', got: { fraud: false } },
   },
   {
@@ -227,21 +380,24 @@ export const deploys: readonly Story[] = [
   },
   {
     name: 'patched is true after the wait, although an earlier step was renamed',
-    code: [{ step: 'price' }, { waitFor: 'paid' }],
+    option: 'removed',
+    code: [survey, { waitFor: 'paid' }],
     events: [
       { waitingAt: 'paid', deploy: [{ step: 'price v2', catchUp: true }, { waitFor: 'paid' }, patch] },
       { hour: 1, signal: 'paid' },
     ],
-    expect: { state: 'SUCCEEDED', did: ['price', 'price v2', 'new check'] },
+    expect: { state: 'SUCCEEDED', did: ['survey', 'price v2', 'new check'] },
   },
   {
     name: 'patched is true after the wait, although an earlier call and sleep were removed',
-    code: [{ call: 'price', child: [] }, pause, later],
+    option: 'removed',
+    code: [{ call: 'survey', child: [] }, { sleep: 'grace', hours: 2 }, later],
     events: [{ waitingAt: 'later', deploy: [later, patch] }],
     expect: { state: 'SUCCEEDED', got: { fraud: true } },
   },
   {
     name: 'patched is true after the wait, although an old patch was dropped',
+    option: 'removed',
     code: [{ patched: 'tax', new: [{ step: 'add tax' }] }, pause],
     events: [{ waitingAt: 'pause', deploy: [{ step: 'add tax' }, pause, patch] }],
     expect: { state: 'SUCCEEDED', did: ['add tax', 'new check'] },

@@ -142,7 +142,7 @@ def perform_here(
 def _call_plain(call: Call, middleware: Sequence[Middleware]) -> Outcome:
     def to_fit() -> Any:
         result = around(middleware, call.contexts, lambda: _plain_to_end(call))
-        if call.may_lack_patch:
+        if call.may_lack_steps:
             cast(Context, call.contexts[0])._on_loop(call.journals[0].fitted())
         return result
 
@@ -198,7 +198,7 @@ async def _call_async(call: Call, middleware: Sequence[Middleware], start: Calla
         return result
 
     result = await around_async(middleware, call.contexts, to_end)
-    if call.may_lack_patch:
+    if call.may_lack_steps:
         await call.journals[0].fitted()
     return result
 
@@ -279,7 +279,7 @@ class Call:
     def __init__(self, lease: Lease, processor: Processor[..., Any]) -> None:
         self.lease, self._leases, self.processor = lease, lease.members, processor
         self.is_async = is_async(processor)
-        self.journals = list(map(Journal, self._leases))
+        self.journals = [Journal(each, processor._skippable) for each in self._leases]
         kind = AsyncContext if self.is_async else Context
         self.contexts = [kind(*each, processor) for each in zip(self._leases, self.journals, strict=True)]
         self._raised: dict[Lease, Throttle] = {}
@@ -291,8 +291,8 @@ class Call:
         return self.processor.function(context, *args, **kwargs)
 
     @property
-    def may_lack_patch(self) -> bool:
-        return bool(self.lease.run.get("steps")) and not self.processor.catch_up and self.journals[0].may_lack_patch
+    def may_lack_steps(self) -> bool:
+        return bool(self.lease.run.get("steps")) and not self.processor.catch_up and self.journals[0].may_lack_steps
 
     async def close(self) -> None:
         closes = [each.close() for each in self.journals]

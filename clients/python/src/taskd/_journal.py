@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import threading
 import uuid
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property
@@ -39,7 +39,7 @@ from ._lease import Lease, logger
 from ._marks import Marks
 from ._model import Json
 from ._notes import Note, Notes
-from ._numbered import StoredTimes, StoredWaits, time_entry
+from ._numbered import StoredTimes, StoredWaits, signals_of, taken_signal, time_entry
 from ._output import Emitted, Output
 from ._parts import OpenPart, Parts
 from ._past import PATCH_PREFIX, RETURN, Past
@@ -128,9 +128,11 @@ class Journal:
     _late: LateTries | None = None
     _has_branched = False
     _mismatch: Json | None = None
-    """The run has taken a signal for which the code no longer waits."""
+    """The code can't get an outcome that the run has stored."""
 
-    def __init__(self, lease: Lease) -> None:
+    def __init__(self, lease: Lease, removed: Sequence[str]) -> None:
+        """`removed` is what the code need not ask for."""
+        self._removed = removed
         self.run_id: str = lease.run["id"]
         self.branches = Branches()
         self.suspension = Suspension(lease, self.branches)
@@ -147,6 +149,8 @@ class Journal:
         """The threads without the processor's variables that have executed a step."""
         self._lease = lease
         self._used: set[str] = set()
+        self._widened: list[Json] = []
+        """What the code has added to stored waits."""
         self._trail = Trail()
         self._patches: dict[str, bool] = {}
         self._numbers: dict[tuple[str, str], int] = {}
@@ -197,11 +201,11 @@ class Journal:
 
     @cached_property
     def _stored_waits(self) -> StoredWaits:
-        return StoredWaits(self.turns.stored, self._used)
+        return StoredWaits(self.turns.stored, self._used, self._removed)
 
     @cached_property
     def _stored_times(self) -> StoredTimes:
-        return StoredTimes(self.turns.stored)
+        return StoredTimes(self.turns.stored, self._removed)
 
     @cached_property
     def parts(self) -> Parts:
@@ -295,16 +299,17 @@ class Journal:
         for ask in self.parts.left_calls:
             await self._store("cancels", ask.entry, {"kind": "call", "name": ask.entry})
 
-    async def now(self, *, catch_up: bool) -> str:
+    async def now(self) -> str:
         """Returns the time that the server has stored."""
         self.check_outside_steps("now")
-        number = self._stored_times.find(-1 if self._may_be_overtaken else self._trail.latest)
-        ask = self.ask("step", time_entry(number), False, {}, catch_up=catch_up)
+        number = self._stored_times.find(self._trail, may_be_overtaken=self._may_be_overtaken)
+        after = {} if self._may_be_overtaken else {"afterStep": self._trail.latest_entry[:NAME_LENGTH_MAX]}
+        ask = self.ask("step", time_entry(number), False, {}, catch_up=True)
         ask.is_note = True
         try:
             if not await self._claim(ask):
                 await self._announce(ask, needs_permit=False)
-                await self._store("times", ask.entry, {"number": number})
+                await self._store("times", ask.entry, {"number": number, **after})
             return str(self._handed(ask, await self._outcome(ask))["ended"])
         finally:
             self.turns.leave(ask)
@@ -440,6 +445,7 @@ class Journal:
         try:
             stored = await self._claim(ask)
             self._signal_waits.asked(ask.entry)
+            await self._widen(ask, stored, wait.signals, fields)
             named: Json = {"names": list(signals)} if wait.is_list else {"name": signals}
             named |= {"number": number} | ({} if about is None else {"about": about})
             stored = await self.as_part(ask, self._wait(ask, stored, named | fields), named)
@@ -459,18 +465,30 @@ class Journal:
         if signal is not None:
             self._free(ask)
         awaited = sorted(wait.signals)
-        if (taken := self._handed(ask, stored).get("signal", awaited[0])) not in awaited:
+        if stored["state"] == "timed-out" and stored.get("mustFit") and not _limit_in(fields):
+            await self._misfit(ask, stored["name"], stored["name"])
+        if (taken := taken_signal(self._handed(ask, stored)) or awaited[0]) not in awaited:
             if stored.get("mustFit"):
-                self._mismatch = {
-                    "step": f"waitFor {', '.join(awaited)}"[:NAME_LENGTH_MAX],
-                    "missing": f"waitFor {taken}"[:NAME_LENGTH_MAX],
-                }
-                await self.turns.leave_run(ask)
+                await self._misfit(ask, f"waitFor {', '.join(awaited)}", taken)
             if self._lease.run.get("isCancelled"):
                 raise self._cancel.give()
             cause = f"this run has taken the signal {taken!r} where the code now waits for {', '.join(awaited)}"
             raise InvalidRequest(f"{cause}: keep the name in the list")
-        return stored
+        return stored | {"signal": taken}
+
+    async def _widen(self, ask: Ask, stored: Json, signals: Collection[str], fields: Json) -> None:
+        """Leaves the run if the code has added a signal or a time limit to the stored wait."""
+        if not stored.get("mayWiden"):
+            return
+        limit = {} if stored["hasTimeLimit"] else _limit_in(fields)
+        if limit or not set(signals_of(stored)).issuperset(signals):
+            self._widened.append({"wait": stored["name"], "names": sorted(signals), **limit})
+            await self.turns.leave_run(ask)
+
+    async def _misfit(self, ask: Ask, step: str, missing: str) -> None:
+        """Leaves the run to other code."""
+        self._mismatch = self._mismatch or {"step": step[:NAME_LENGTH_MAX], "missing": missing[:NAME_LENGTH_MAX]}
+        await self.turns.leave_run(ask)
 
     async def refuse(self, wait: Json, refusal: InvalidRequest) -> None:
         """Lets the run go on without the wait's signal, or elsewhere. Returns only if the code must get the error."""
@@ -525,16 +543,12 @@ class Journal:
         return self._patches[name]
 
     @property
-    def may_lack_patch(self) -> bool:
-        """True if the run has a true patch to which the code has not come."""
-        run = self._lease.run
-        if run.get("isCancelled"):
-            return False
-        checked = (each["name"] for each in run.get("steps", ()) if each.get("isChecked"))
-        return any(each.startswith(PATCH_PREFIX) and not self._trail.has_asked(each) for each in checked)
+    def may_lack_steps(self) -> bool:
+        """True if the run has stored something to which the code has not come."""
+        return bool(self._past and self._past.has_unasked)
 
     async def fitted(self) -> None:
-        """The processor has returned, but `may_lack_patch`. Returns if the server finds that it fits the run."""
+        """The processor has returned, but `may_lack_steps`. Returns if the server finds that it fits the run."""
         assert self._past
         ask = Ask("end", RETURN, True, False, {})
         self._asked(RETURN, catches_up=False)
@@ -571,6 +585,8 @@ class Journal:
         known = {"knownEntries": self.turns.known} | self.acceptance.fields("suspensions")
         if self.throttle or self._mismatch:
             return known | (self.throttle.fields() if self.throttle else {"mismatch": self._mismatch})
+        if self._widened:
+            return known | {"widen": self._widened}
         return known | (self._past.fields() if self._past else {})
 
     def emitted(self, value: object, name: str | None) -> Emitted:
@@ -780,6 +796,9 @@ class Journal:
             remedy = "steps and signals share their names, so choose another, or in a loop, put the item's id into it"
             raise InvalidRequest(f"the name {name!r} is used twice in this run: {remedy}")
         if stored and stored["kind"] != kind:
+            if not is_cancelled:
+                ask.entry = entry
+                await self._misfit(ask, stored["name"], stored["name"])
             raise InvalidRequest(f"the name {name!r} is stored as a {stored['kind']}, not a {kind}: choose another")
         if is_cancelled and not stored and self._cancel.refuses(ask):
             await self._cancel.pace()
@@ -801,6 +820,7 @@ class Journal:
         body = {
             "trail": self._told_trail(),
             "catchUp": list(map(self._name_of, self._trail.catching_up - self.turns.stored.keys())),
+            "removed": self._removed,
         }
         verdict: Json = await self._post("checks", body)
         held = set(verdict["held"])
@@ -1047,6 +1067,10 @@ class Journal:
             return await self._lease.post(operation, body | self.acceptance.fields(operation))
         finally:
             self.turns.add_busy(-1)
+
+
+def _limit_in(fields: Json) -> Json:
+    return {name: fields[name] for name in ("timeoutMs", "until") if name in fields}
 
 
 def _failure(error: Exception) -> Json:

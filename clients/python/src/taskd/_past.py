@@ -1,6 +1,6 @@
 """Holds back what is new until the server finds that the code fits the run's stored steps. Runs on the event loop.
 
-The server has the rule. It is asked only while the code has yet to come to a stored step or call.
+The server has the rule. It is asked only while the code has yet to come to a stored step.
 """
 
 import asyncio
@@ -18,8 +18,7 @@ class Past:
     def __init__(self, turns: Turns, check: Callable[[], Awaitable[tuple[set[str], Json]]]) -> None:
         """`check` returns the entries that the code has asked for, and the server's verdict on these."""
         self._turns, self._check = turns, check
-        work = {entry: each for entry, each in turns.stored.items() if each["kind"] in ("step", "call")}
-        self._unasked = {entry for entry, each in work.items() if each.get("isChecked")}
+        self._unasked = {entry for entry, each in turns.stored.items() if each.get("isChecked")}
         self._checking = asyncio.Lock()
         self._checked: set[str] = set()
         self._held: set[str] = set()
@@ -33,6 +32,10 @@ class Past:
         self._unasked.discard(entry)
         if self._missing.pop(entry, False) is None and not self._missing:
             self._release()
+
+    @property
+    def has_unasked(self) -> bool:
+        return bool(self._unasked)
 
     def may_hold(self, ask: Ask) -> bool:
         return bool(self._unasked) and not ask.catches_up and ask.entry not in self._turns.stored

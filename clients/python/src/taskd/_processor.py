@@ -76,8 +76,14 @@ class Processor[**P, R](Submittable[R]):
         self.name, self.plain_json, self._destination = name, plain_json, destination
         self._options, self.step_retry = _checked(options or {}), step_retry
         self.batch, self.catch_up = batch, False
+        self.removed: tuple[str, ...] = ()
         kind = _Signature if batch is None else _BatchSignature
         self._signature = kind(self.function, plain_json, self._checks_arguments)
+
+    @property
+    def _skippable(self) -> tuple[str, ...]:
+        """The stored steps that the code need not ask for."""
+        return ("*",) if self.catch_up else self.removed
 
     def __call__(self, ctx: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.function(ctx, *args, **kwargs)

@@ -63,6 +63,7 @@ _REMEDIES = {
     "set": "give it to sync_jobs",
     "step_retry": "give it to worker.attach",
     "catch_up": "give it to worker.attach",
+    "removed": "give it to worker.attach",
 }
 
 

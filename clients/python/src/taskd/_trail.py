@@ -15,11 +15,16 @@ class Trail:
         """The entries that may be later than their place in the code: see `Ask.catches_up`."""
         self.latest: float = -1
         """The highest place among the outcomes that the code has got, except those that catch up."""
+        self.latest_entry = ""
+        """The entry with that outcome."""
         self.reacts_to: Follows = None
         """What a request that came now would follow."""
 
     def has_asked(self, entry: str) -> bool:
         return (entry, False) in self.events
+
+    def has_got(self, entry: str) -> bool:
+        return (entry, True) in self.events
 
     def asked(self, entry: str, *, catches_up: bool) -> None:
         self.events[entry, False] = None
@@ -31,6 +36,8 @@ class Trail:
         self.events[entry, False] = self.events[entry, True] = None
         if stored.get("isAside") or entry in self.catching_up:
             return False
+        if stored.get("place", self.latest) >= self.latest:
+            self.latest_entry = entry
         self.latest = max(self.latest, stored.get("place", -1))
         return True
 

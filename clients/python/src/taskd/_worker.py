@@ -28,6 +28,7 @@ from ._pool.program import Program, refuse_start_on_import, set_up_logging
 from ._pool.threads import InThreads
 from ._preparations import answer_preparations
 from ._processor import BatchDecorator, Decorator, Destination, Processor, checked_catch_up
+from ._removed import checked_removed
 from ._retry import Retry, checked_retry
 from ._session import Session
 from ._task import COMPUTABLE, BatchTaskDecorator, Task, TaskDecorator, TaskSettings
@@ -52,7 +53,9 @@ class Worker:
     returns a context manager that is entered around the processor, in its thread or child.
 
     `step_retry` gives each step tries of its own, unless its processor or the step sets others. In the same way,
-    `catch_up` is the default of that option of steps, calls and waits.
+    `catch_up` is the default of that option of steps, calls and waits. `removed` lists the steps, calls, sleeps,
+    signals and patches that the code no longer asks for. A name that ends in `*` stands for all that begin like it. A
+    run that has stored anything else that the code skips is held, unless its processor has `catch_up`.
 
     Values keep their types, or are converted to their annotations. With `plain_json`, processors get plain JSON.
 
@@ -79,6 +82,7 @@ class Worker:
         middleware: Sequence[Middleware] = (),
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         job_set: str | None = None,
         outbox: Source | None = None,
     ) -> None:
@@ -103,6 +107,7 @@ class Worker:
         self._profile |= {"announcesSteps": True, "undoesSteps": True, "checksSteps": True, "loadsValues": True}
         self._step_retry = checked_retry(step_retry)
         self._catch_up = catch_up is not None and checked_catch_up(catch_up)
+        self._removed = () if removed is None else checked_removed(removed)
         if lost_after is not None:
             self._profile["silentMsMax"] = milliseconds(lost_after)
         if zone is not None:
@@ -132,6 +137,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Task[P, R]: ...
     @overload
@@ -143,6 +149,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Task[..., R]: ...
     @overload
@@ -153,6 +160,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         **settings: Unpack[TaskSettings],
     ) -> TaskDecorator: ...
     @overload
@@ -167,6 +175,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         batch: Batch | None = None,
         **settings: Unpack[TaskSettings],
     ) -> Any:
@@ -186,13 +195,19 @@ class Worker:
             task: Task[..., Any] = Task(
                 function, key, self._destination, settings, self._plain_json, batch=checked_batch(batch)
             )
-            self._add(task, step_retry, catch_up)
+            self._add(task, step_retry, catch_up, removed)
             return task
 
         return register if function is None else register(function)
 
     def attach[**P, R](
-        self, task: Task[P, R], /, *, step_retry: Retry | None = None, catch_up: bool | None = None
+        self,
+        task: Task[P, R],
+        /,
+        *,
+        step_retry: Retry | None = None,
+        catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
     ) -> Callable[[Callable[..., Any]], Task[P, R]]:
         """Registers the decorated function for a task from `declare_task`, which keeps its types and settings."""
         if not isinstance(task, Task):
@@ -201,7 +216,7 @@ class Worker:
 
         def register(function: Callable[..., Any]) -> Task[P, R]:
             attached = task._attached(function, self._destination)
-            self._add(attached, step_retry, catch_up)
+            self._add(attached, step_retry, catch_up, removed)
             return attached
 
         return register
@@ -215,6 +230,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[P, R]: ...
     @overload
@@ -226,6 +242,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         **options: Unpack[RunOptions],
     ) -> Processor[..., R]: ...
     @overload
@@ -236,6 +253,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         **options: Unpack[RunOptions],
     ) -> Decorator: ...
     @overload
@@ -250,6 +268,7 @@ class Worker:
         name: str | None = None,
         step_retry: Retry | None = None,
         catch_up: bool | None = None,
+        removed: Sequence[str] | None = None,
         batch: Batch | None = None,
         **options: Unpack[RunOptions],
     ) -> Any:
@@ -269,12 +288,18 @@ class Worker:
             processor: Processor[..., Any] = Processor(
                 function, key, self._destination, options, self._plain_json, batch=checked_batch(batch)
             )
-            self._add(processor, step_retry, catch_up)
+            self._add(processor, step_retry, catch_up, removed)
             return processor
 
         return register if function is None else register(function)
 
-    def _add(self, processor: Processor[..., Any], step_retry: Retry | None, catch_up: bool | None) -> None:
+    def _add(
+        self,
+        processor: Processor[..., Any],
+        step_retry: Retry | None,
+        catch_up: bool | None,
+        removed: Sequence[str] | None,
+    ) -> None:
         name, kind = processor.name, "task" if isinstance(processor, Task) else "processor"
         if name in self._processors:
             raise ValueError(f"there are two {kind}s named {name!r}: give one of them another name")
@@ -286,6 +311,7 @@ class Worker:
             logger.warning("processor %r ignores step_retry, because a batch has no steps: leave it out", name)
         processor.step_retry = checked_retry(step_retry) or self._step_retry
         processor.catch_up = self._catch_up if catch_up is None else checked_catch_up(catch_up)
+        processor.removed = self._removed if removed is None else checked_removed(removed)
         self._processors[name] = processor
 
     @overload

@@ -59,8 +59,7 @@ export const openRunRoutes: readonly Route[] = [
     body: namedObject('CopyCheckRequest', { ...copyFields, ...checkFields }),
     status: 200,
     answer: checkAnswer,
-    handle: async ({ client, path, body }) =>
-      (await loaded(client, path['id']!, body)).steps.check(body.trail, body.catchUp ?? []),
+    handle: async ({ client, path, body }) => (await loaded(client, path['id']!, body)).steps.check(body),
   }),
   route({
     method: 'POST',
@@ -88,6 +87,7 @@ export const openRunRoutes: readonly Route[] = [
       error: z.string().describe('As in a report'),
       failedStep: z.string().optional().describe('As in a report'),
       trail: checkFields.trail.optional(),
+      removed: checkFields.removed,
     }),
     status: 200,
     answer: namedObject('CopyFailureAnswer', {
@@ -97,7 +97,7 @@ export const openRunRoutes: readonly Route[] = [
     }),
     handle: async ({ client, path, body }) => {
       const { copy, steps } = await loaded(client, path['id']!, body);
-      const isRethrown = body.failedStep !== undefined && (await steps.check(body.trail ?? [], [])).fits;
+      const isRethrown = body.failedStep !== undefined && (await steps.check({ ...body, trail: body.trail ?? [] })).fits;
       return { isNew: copy.isNewError(body.error, isRethrown) };
     },
   }),
@@ -118,7 +118,7 @@ async function loaded(
   const { start } = attempt.flow;
   if (known && (known.entries !== start.length || known.idempotencyBase !== idempotencyBase(start)))
     throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has gone on since it was copied: get a new copy`);
-  const steps = new HttpSteps(copy, start, () => {}, true);
+  const steps = new HttpSteps(copy, start, () => {}, { checksSteps: true });
   const stored = { steps: await steps.load(), entries: start.length, undos: [], hasOldRules: steps.hasOldRules };
   const { processor, arguments: bytes } = copy.run;
   return {

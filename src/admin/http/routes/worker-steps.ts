@@ -10,6 +10,7 @@ import { checkName, retryDelayMsMax, runSubmit } from '../../../model/job-defini
 import type { ListedStep } from '../../../model/journal/listed-step.js';
 import type { PastCheck } from '../../../model/past-check.js';
 import { signalAboutProblem } from '../../../model/policy-rules.js';
+import { removedMax } from '../../../model/removed.js';
 import { isTimeName, listWaitName, replyName, statusName, timeName, waitName } from '../../../model/step-keys.js';
 import { openingKinds } from '../../../model/step-kinds.js';
 import { stepNameLengthMax, stepsMax, waitNamesMax } from '../../../model/steps.js';
@@ -82,6 +83,7 @@ export const trail: z.ZodOptional<z.ZodNullable<z.ZodArray<z.ZodString>>> = z
 export const checkFields: {
   trail: z.ZodArray<z.ZodString>;
   catchUp: z.ZodOptional<z.ZodNullable<z.ZodArray<z.ZodString>>>;
+  removed: z.ZodOptional<z.ZodNullable<z.ZodArray<z.ZodString>>>;
 } = {
   trail: z
     .array(name)
@@ -92,11 +94,16 @@ export const checkFields: {
     .max(4 * stepsMax)
     .nullish()
     .describe('The names in "trail" that will be stored with "catchUp"'),
+  removed: z
+    .array(name)
+    .max(removedMax)
+    .nullish()
+    .describe('The steps, calls, sleeps, signals and patches that the code no longer asks for. A name may end in *'),
 };
 export const checkAnswer: z.ZodType<PastCheck['comparison']> = namedObject('CheckAnswer', {
   fits: z.boolean().describe('This execution need not ask again'),
   held: z.array(z.string()).describe('These must not begin until the code has come to all of "missing"'),
-  missing: z.array(z.string()).describe('The stored steps and calls that the code has not come to yet'),
+  missing: z.array(z.string()).describe('The stored steps that the code has not come to yet'),
 });
 const isLate = z
   .boolean()
@@ -125,6 +132,11 @@ export interface StoredStepJson {
   readonly signals?: string[] | undefined;
   readonly number?: number | undefined;
   readonly about?: string | undefined;
+  readonly addedSignals?: string[] | undefined;
+  readonly addedSignal?: string | undefined;
+  readonly mayWiden?: boolean | undefined;
+  readonly hasTimeLimit?: boolean | undefined;
+  readonly afterStep?: string | undefined;
   readonly mustFit?: boolean | undefined;
   readonly isOwnCancel?: boolean | undefined;
   readonly sent?: string | undefined;
@@ -177,10 +189,20 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
     .optional()
     .describe('For a wait: its number among the waits for that signal, or among those with "names"'),
   about: z.string().optional().describe('For a wait: it takes only signals that are about this'),
+  addedSignals: z.array(z.string()).optional().describe('For a wait: the names that "widen" has added'),
+  addedSignal: z.string().optional().describe('The one of these that it has got. This counts instead of "signal"'),
+  mayWiden: z
+    .boolean()
+    .optional()
+    .describe('For a wait: if the code has added a signal or a time limit to it, suspend the run with "widen"'),
+  hasTimeLimit: z.boolean().optional().describe('With "mayWiden": it has a time limit, which never changes'),
+  afterStep: z.string().optional().describe('For a time: as in its request'),
   mustFit: z
     .boolean()
     .optional()
-    .describe('For a wait: if the code no longer waits for its "signal", suspend the run with a "mismatch"'),
+    .describe(
+      'For a wait: if the code no longer waits for its "signal", or has no time limit although it has timed out, suspend the run with a "mismatch"',
+    ),
   isOwnCancel: z
     .boolean()
     .optional()
@@ -207,10 +229,7 @@ export const storedStep: z.ZodType<StoredStepJson> = namedObject('StoredStep', {
   ended: z.iso.datetime().optional().describe('When it ended, if that is known'),
   traceparent: z.string().optional().describe('For a wait: the span that sent its signal'),
   isSeen: z.boolean().describe('The code had got the step in this state before the run was suspended'),
-  isChecked: z
-    .boolean()
-    .optional()
-    .describe('Until the code has come to each such step and call, it must ask at "checks"'),
+  isChecked: z.boolean().optional().describe('Until the code has come to each such step, it must ask at "checks"'),
   isAside: z.boolean().optional().describe('It was stored with "catchUp", so its place says nothing about the code'),
   index: z.int().optional().describe("The index of its last entry in the run's journal"),
   place: z.number().optional().describe('Of several steps that have ended, the one with the lowest place wins a race'),
@@ -220,6 +239,7 @@ export function storedStepJson({
   step,
   outcome,
   wait,
+  widening,
   failure,
   retry,
   repliesTo,
@@ -247,8 +267,9 @@ export function storedStepJson({
       outcome!.valueArtifact && { valueKey: `${loadable.place.id} ${outcome!.valueArtifact}` }),
     error,
     ...definedFields({ child: child?.runId, repliesTo, undoes, errorFields: failure && errorFieldsOf(failure) }),
-    ...definedFields({ about, mustFit, isOwnCancel }),
+    ...definedFields({ about, mustFit, isOwnCancel, afterStep: outcome?.afterStep ?? undefined }),
     ...wait,
+    ...widening,
     ...(outcome?.kind === StepKind.STEP_KIND_SIGNAL && signalJson(outcome, fields.value)),
     ...(outcome?.isAccepted && { isAccepted: true }),
     ...retry,
@@ -389,6 +410,12 @@ const waitFields = {
   catchUp,
 };
 const groupedWait = namedObject('GroupedWait', waitFields);
+const widenedWait = namedObject('WidenedWait', {
+  wait: name.describe('The name that the wait has in "steps"'),
+  names: z.array(name).min(1).max(waitNamesMax).describe('The signals that the code now waits for'),
+  timeoutMs: duration.optional().describe('Counted from this request'),
+  until: waitFields.until,
+});
 
 function waitRequest({
   name,
@@ -665,10 +692,24 @@ export const workerStepRoutes: readonly Route[] = [
     path: '/workers/{worker}/times',
     id: 'storeTime',
     summary: `Store the server's time as the step "taskd.now #NUMBER". Its "ended" is that time.`,
-    body: namedObject('TimeRequest', { ...unnamed, number: counter.describe("Counts the run's times"), catchUp }),
+    body: namedObject('TimeRequest', {
+      ...unnamed,
+      number: counter.describe("Counts the run's times"),
+      afterStep: z
+        .string()
+        .max(stepNameLengthMax)
+        .optional()
+        .describe("The name of the code's latest outcome, or an empty string. Later code can find the time by this"),
+      catchUp: catchUp.describe('Has no effect, because a time always catches up'),
+    }),
     status: 200,
     answer: storedStep,
-    handle: (call) => add(call, 'step', { kind: StepKind.STEP_KIND_RESULT, name: timeName(call.body.number) }),
+    handle: (call) =>
+      add(call, 'step', {
+        kind: StepKind.STEP_KIND_RESULT,
+        name: timeName(call.body.number),
+        afterStep: call.body.afterStep ?? null,
+      }),
   }),
   route({
     method: 'POST',
@@ -819,7 +860,7 @@ export const workerStepRoutes: readonly Route[] = [
     }),
     status: 200,
     answer: checkAnswer,
-    handle: (call) => withExecution(call, ({ steps }) => steps.check(call.body.trail, call.body.catchUp ?? [])),
+    handle: (call) => withExecution(call, ({ steps }) => steps.check(call.body)),
   }),
   route({
     method: 'POST',
@@ -837,8 +878,13 @@ export const workerStepRoutes: readonly Route[] = [
       })
         .optional()
         .describe(
-          'The first of "held" and of "missing", if these still wait. The run then goes to a worker whose code fits',
+          'The first of "held" and of "missing", if these still wait. Or twice the name that is stored with another "kind". The run then goes to a worker whose code fits',
         ),
+      widen: z
+        .array(widenedWait)
+        .max(groupMax)
+        .nullish()
+        .describe('The waits with "mayWiden" to which the code has added something. The run is executed again at once'),
       ...throttleFields,
       retryAfterMs: duration.optional().describe('Only with "throttle". How long the service takes no calls'),
       error: z.string().optional().describe('Only with "throttle". What the service has answered'),
@@ -851,7 +897,11 @@ export const workerStepRoutes: readonly Route[] = [
       }
       await workers.use(path['worker']!, token, (worker) => {
         worker.accept(body.leaseToken, body.accepted);
-        return worker.suspend(body.leaseToken, throttle, body.knownEntries, body.mismatch);
+        const widened = body.widen?.map(({ wait, ...asked }) => ({
+          ...waitRequest({ ...asked, number: 1 }).step,
+          name: wait,
+        }));
+        return worker.suspend(body.leaseToken, throttle, body.knownEntries, { mismatch: body.mismatch, widened });
       });
     },
   }),

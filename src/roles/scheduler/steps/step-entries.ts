@@ -97,6 +97,8 @@ export function stepEntryOf(shard: number, entry: Entry, record: StoredRecord): 
       if (step.kind === StepKind.STEP_KIND_CANCEL && closes >= 0) return { appendMs, step: { ...ownCancel, closes } };
       if (step.child != null) step.child.arguments = null;
       if (entry.place !== undefined) step.afterEntries = entry.place;
+      const { widening } = entry;
+      if (widening !== undefined) step.widening = { names: [...widening.names], untilMs: widening.untilMs ?? null };
       const hasChild = step.kind === StepKind.STEP_KIND_CALL && step.childShard == null;
       return { id: at, appendMs, step, childRun: hasChild ? formatRunId(shard, at) : '' };
     }

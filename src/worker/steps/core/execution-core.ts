@@ -15,6 +15,8 @@ import { otherKind } from '../../../model/flow-rules.js';
 import type { Step } from '../../../model/journal/entry.js';
 import { redoableNames } from '../../../model/journal/redo.js';
 import { type PastCheck, returnName } from '../../../model/past-check.js';
+import type { Removed } from '../../../model/removed.js';
+import { mayWiden, widenedWait } from '../../../model/widening.js';
 import type { JournalStart, LeftOff, SignalsRead } from '../journal-link.js';
 import { lingerLimitMs } from '../linger.js';
 import {
@@ -76,14 +78,16 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   #state: ExecutionState;
   /** See `leave`. */
   #leavesWith: LeftOff | undefined;
+  /** See `widen`. */
+  #widened: NonNullable<LeftOff['widened']> | undefined;
   /** The steps that were executing at the latest stall, until a 'hold'. */
   #stalledSteps: readonly Slot<A>[] | undefined;
   #isPrompt = true;
   #asksForSignals = false;
 
   /** While `hasPermit` returns false, nothing begins. */
-  constructor(start: JournalStart, hasPermit: () => boolean, observer: EntryObserver) {
-    super(start, observer);
+  constructor(start: JournalStart, hasPermit: () => boolean, observer: EntryObserver, removed?: Removed) {
+    super(start, observer, removed);
     this.#start = start;
     this.#hasPermit = hasPermit;
     this.#state = firstState(start);
@@ -162,17 +166,29 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   // ---- what the code does
 
   get numbered(): NumberedEntries {
-    return (this.#numbered ??= new NumberedEntries(this.journal, this.#start.length));
+    return (this.#numbered ??= new NumberedEntries(this.journal, this.#start.length, this.removed));
   }
 
-  /** Each name may be asked for once. Throws INVALID if the journal has it for another kind. */
-  ask(name: string, kind: SlotKind, ask: A): Slot<A> {
+  /** Each name may be asked for once. If the journal has it for another kind, the run leaves, or in a cancelled run this throws. */
+  ask(name: string, kind: SlotKind, ask: A): Slot<A> | undefined {
     const storedKind = this.journal.steps.get(name)?.kind ?? kind;
-    if (storedKind !== kind) throw otherKind(name, storedKind, kind);
+    if (storedKind !== kind) {
+      if (this.#start.isCancelled) throw otherKind(name, storedKind, kind);
+      return void this.leave(this.#leavesWith ?? { step: name, missing: name });
+    }
     const slot = this.addRequest(name, kind, ask, this.#state.cancel !== 'closing');
     this.#runCancel?.asked(slot);
     this.#asksForSignals ||= kind === 'waitFor';
     return slot;
+  }
+
+  /** Call this after `ask` for a wait, with the entry that would open it. If that adds to the stored wait, the run leaves. */
+  widen({ stored }: Slot<A>, asked: Step): void {
+    const seen = Math.max(this.#start.seenEntries ?? 0, this.lastStored);
+    const widened = this.#start.mayWiden && stored && mayWiden(stored, seen) ? widenedWait(stored, asked) : undefined;
+    if (widened === undefined) return;
+    (this.#widened ??= []).push(widened);
+    this.on('leave');
   }
 
   /** Answers `patched`. `name` is that of its entry. */
@@ -245,7 +261,7 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   get givesUp(): boolean {
     // With the result of a step that was merely slow, the next execution may come to what this one has missed.
     if (this.#state.brake === 'leaving' && this.#stalledSteps?.some(({ end }) => end === 'succeeded')) return false;
-    return (this.#leavesWith ?? this.mismatch) !== undefined;
+    return this.#leavesWith !== undefined || (this.#widened === undefined && this.mismatch !== undefined);
   }
 
   /** For the report of a suspension or a failure. */
@@ -253,6 +269,7 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
     if (this.#start.isCancelled) return undefined;
     const underWay = this.pastCheck.leftUnderWay(how === 'fails' ? redoableNames(this.journal) : []);
     if (how === 'gives up') return { underWay, ...(this.#leavesWith ?? this.mismatch) };
+    if (how === 'suspends' && this.#widened !== undefined) return { underWay, widened: this.#widened };
     return underWay.length === 0 ? undefined : { underWay };
   }
 

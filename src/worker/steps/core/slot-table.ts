@@ -9,6 +9,7 @@ import { JournalReader } from '../../../model/journal/journal-reader.js';
 import { placeOf, type StoredStep } from '../../../model/journal/stored-step.js';
 import { Trail } from '../../../model/journal/trail.js';
 import { PastCheck } from '../../../model/past-check.js';
+import type { Removed } from '../../../model/removed.js';
 import { replayRulesConversations } from '../../../model/replay-rules.js';
 import { beginsWait, isCatchUp, isMarkEntry, openingKinds } from '../../../model/step-kinds.js';
 import { taskd } from '../../../net/wire/generated/messages.js';
@@ -37,6 +38,8 @@ export class SlotTable<A extends Manner> {
   /** The timer before which the waits that begin now are opened. */
   protected dueTimer: Slot<A> | undefined;
   readonly #start: JournalStart;
+  /** What the code need not ask for. */
+  protected readonly removed: Removed | undefined;
   readonly #observer: EntryObserver;
   /** The unstored outcomes that the code has got. */
   #uncommitted: Step[] = [];
@@ -44,11 +47,12 @@ export class SlotTable<A extends Manner> {
   readonly #committing = new Set<string>();
   #unstoredCount = 0;
 
-  constructor(start: JournalStart, observer: EntryObserver) {
+  constructor(start: JournalStart, observer: EntryObserver, removed: Removed | undefined) {
+    this.removed = removed;
     this.#start = start;
     this.#observer = observer;
     this.feed = new JournalFeed(start.length, (entry, index) => this.#apply(entry, index));
-    this.pastCheck = new PastCheck(start);
+    this.pastCheck = new PastCheck(start, this.journal);
     // A cancelled run need not fit its past.
     this.trail = new Trail(this.journal, start, start.isCancelled ? undefined : this.pastCheck);
     this.outcomes = new Outcomes(this.trail);
@@ -75,6 +79,7 @@ export class SlotTable<A extends Manner> {
     slot.outcome ??= slot.stored?.outcome;
     if (slot.outcome === undefined) {
       slot.isCatchUp = !isPatched();
+      slot.isRequired = !this.trail.mayBeRedone;
       slot.outcome = { kind: StepKind.STEP_KIND_RESULT, name, value: Buffer.from(String(!slot.isCatchUp)) };
       this.#uncommitted.push(slot.outcome);
     }
@@ -97,7 +102,7 @@ export class SlotTable<A extends Manner> {
   #queue(slot: Slot<A>, step: Step): void {
     if (slot.isCatchUp) {
       if (!isCatchUp(step)) step.isCatchUp = true;
-    } else if (!this.#start.isCancelled) this.pastCheck.storing(step);
+    } else if (!this.#start.isCancelled) this.pastCheck.storing(step, slot.isRequired);
     this.feed.outbox.push(step);
   }
 
@@ -167,7 +172,7 @@ export class SlotTable<A extends Manner> {
       this.pastCheck.read(step, id, index);
     }
     this.#observer(entry, index, stored);
-    if (index + 1 === this.#start.length) this.pastCheck.loaded();
+    if (index + 1 === this.#start.length) this.pastCheck.loaded(this.removed);
   }
 
   #changed(slot: Slot<A>, stored: StoredStep, step: Step): void {

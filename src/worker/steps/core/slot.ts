@@ -30,6 +30,8 @@ export class Slot<A extends Manner = Manner> extends Visit implements HeapEntry 
   readonly ask: A | undefined;
   /** The driver forgets the undo of a step that has ended. */
   readonly hasUndo: boolean;
+  /** See `Step.is_required`. False for a patch that the code may have asked for only because of a failure. */
+  isRequired = true;
   state: 'new' | 'executing' | 'throttled' | 'storing' | 'open' | 'done' = 'new';
 
   /** The payment for its next try. 'withdrawn': it has waited, and the run will be suspended for it. */

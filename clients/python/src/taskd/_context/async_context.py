@@ -196,7 +196,7 @@ class AsyncContext(AsyncDriver):
 
     async def now(self) -> datetime:
         """Returns the server's time, or a test's. It is stored as a step, so each execution gets the same."""
-        return _time(await self._on_loop(self._journal.now(catch_up=self._processor.catch_up)))
+        return _time(await self._on_loop(self._journal.now()))
 
     async def cancel(self, task: asyncio.Task[Any]) -> bool:  # async only
         """Stops the task's present step, call, sleep or wait, or else its next. Returns when the task has ended.

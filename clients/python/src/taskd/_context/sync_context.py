@@ -185,7 +185,7 @@ class Context(Driver):
 
     def now(self) -> datetime:
         """Returns the server's time, or a test's. It is stored as a step, so each execution gets the same."""
-        return _time(self._on_loop(self._journal.now(catch_up=self._processor.catch_up)))
+        return _time(self._on_loop(self._journal.now()))
 
     def set_status(self, status: object) -> None:
         """Sets the run's `status`, which clients read without a worker. Returns when it is on disk.

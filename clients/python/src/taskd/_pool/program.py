@@ -115,7 +115,9 @@ def _main_module() -> dict[str, Any]:
     return {"sys_argv": sys.argv}
 
 
-def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, bool, Retry | None, bool, Batch | None]:
+def _dump_processor(
+    processor: Processor[..., Any],
+) -> tuple[bytes | str, str, bool, Retry | None, bool, tuple[str, ...], Batch | None]:
     # Pickle goes by the function's name. After a decorator, that name holds the processor instead.
     decorated = _pickled(processor)
     if isinstance(processor, Task) and not isinstance(decorated, bytes):
@@ -127,6 +129,7 @@ def _dump_processor(processor: Processor[..., Any]) -> tuple[bytes | str, str, b
         processor.plain_json,
         processor.step_retry,
         processor.catch_up,
+        processor.removed,
         processor.batch,
     )
 
@@ -138,13 +141,14 @@ def _load_processor(
     plain_json: bool,
     step_retry: Retry | None,
     catch_up: bool,
+    removed: tuple[str, ...],
     batch: Batch | None,
 ) -> Processor[..., Any]:
     function = _unpickled(f"the processor {name!r}", pickled)
     if isinstance(function, Task):
         return function
     processor: Processor[..., Any] = Processor(function, name, Destination(app), None, plain_json, step_retry, batch)
-    processor.catch_up = catch_up
+    processor.catch_up, processor.removed = catch_up, removed
     return processor
 
 

@@ -131,7 +131,7 @@ async def _try(
             return None
         if operation == "reports" and "error" in body:
             failure = {name: body[name] for name in {"error", "failedStep", "trail"} & {*body}}
-            if (await lease.ask("failures", failure))["isNew"]:
+            if (await lease.ask("failures", failure | {"removed": task._skippable}))["isNew"]:
                 error = f"{type(lease.error).__name__}: {lease.error}" if lease.error else body["error"]
                 return {"step": "", "missing": "", "error": error.partition("\n")[0]}
         return cast(Json, body.get("mismatch", {}))
@@ -153,7 +153,8 @@ class _DryLease(Lease):
 
     async def post(self, operation: str, body: Json, **options: Any) -> Any:
         if operation in ("checks", "patches"):
-            answer = await self.ask(operation, {name: body[name] for name in {"name", "trail", "catchUp"} & {*body}})
+            fields = {name: body[name] for name in {"name", "trail", "catchUp", "removed"} & {*body}}
+            answer = await self.ask(operation, fields)
             self._is_held |= bool(answer.get("held"))
             return answer
         if operation == "changes":

@@ -1,3 +1,4 @@
+import { replayRulesCancels } from '../../../../model/replay-rules.js';
 import type { taskd } from '../../../../net/wire/generated/messages.js';
 import type { FailedAttempt } from '../tables/ended/past-attempts.js';
 import type { Entry, ReadonlyJournal, Signal } from '../tables/journals/journal.js';
@@ -44,7 +45,8 @@ export function journalView(
   for (let index = from; index < length && entries.length < max; index++) {
     const entry = journal!.at(index);
     const place = journal!.places?.get(entry.at);
-    const placed = place === undefined ? entry : { ...entry, place };
+    const widening = entry.closes < 0 ? journal!.widenings?.get(entry.at) : undefined;
+    const placed = widening ? { ...entry, widening } : place === undefined ? entry : { ...entry, place };
     entries.push(journal!.acceptedWaits?.has(entry.closes) ? { ...placed, isAccepted: true } : placed);
   }
   if (journal?.taken !== undefined) addSentTimes(journal, entries, from);
@@ -73,6 +75,7 @@ export function journalHeadOf(
   const { runs } = state;
   const head = journal.head(runs.compensates(row), runs.argumentsAt(row), keepsEarlierRules(state, row));
   if (journal.defaults?.mark === argumentsMark(state, row)) head.defaults = journal.defaults.bytes;
+  if (state.rules >= replayRulesCancels && !head.isCancelled && journal.length > 0) head.mayWiden = true;
   return head;
 }
 

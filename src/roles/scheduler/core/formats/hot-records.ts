@@ -401,7 +401,16 @@ function limitedLeftOff(leftOff: taskd.LeftOff.$Properties): taskd.LeftOff.$Prop
   const { underWay, refusedSignal: refused } = leftOff;
   const fits = refused != null && (refused.opening?.length ?? 0) <= runArgumentsBytesMax;
   const refusedSignal = fits ? { ...refused, error: refused.error?.slice(0, errorLengthMax) ?? null } : null;
-  return { underWay: underWay?.slice(0, stepsMax) ?? null, ...mismatchIn(leftOff), refusedSignal };
+  let bytes = 0;
+  const widened = leftOff.widened?.filter(
+    (each) => (bytes += taskd.WidenedWait.encode(each).len) <= runArgumentsBytesMax,
+  );
+  return {
+    underWay: underWay?.slice(0, stepsMax) ?? null,
+    ...mismatchIn(leftOff),
+    refusedSignal,
+    widened: widened ?? null,
+  };
 }
 
 export const noBytes: Uint8Array = new Uint8Array(0);

@@ -49,7 +49,12 @@ export const timeHold: Hold = {
     runs.state.get(row) === RunState.RETRY_WAIT ? { code: 'retry', attempt: runs.attempts.get(row) } : { code: 'time' },
 };
 
-export const mismatchReason = ({ step, missing }: Mismatch): OwnReason => ({ code: 'mismatch', step, missing });
+export const mismatchReason = ({ step, missing }: Mismatch): OwnReason => ({
+  code: 'mismatch',
+  step,
+  missing,
+  ...(step === missing ? { changed: step } : { remove: missing }),
+});
 
 function stepsReason({ waits }: ReadonlyJournal): OwnReason {
   const named: OwnReason[] = [];

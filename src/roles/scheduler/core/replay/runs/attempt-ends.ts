@@ -21,7 +21,7 @@ import { Flag, Trait } from '../../tables/runs/run-table.js';
 import { StopFact } from '../../tables/runs/stop-facts.js';
 import type { ShardState } from '../../tables/shard-state.js';
 import type { Children } from '../steps/children.js';
-import { dropRefusedSignal } from '../steps/refused-signal.js';
+import { dropRefusedSignal, widenWaits } from '../steps/reopened-waits.js';
 import type { StepMachine } from '../steps/step-machine.js';
 import { errorsIn, needsUndoing } from '../steps/undoing.js';
 import type { UnreadSignals } from '../steps/unread-signals.js';
@@ -193,9 +193,11 @@ export class AttemptEnds {
     const { runs, journals, hasResumptions, rules } = this.#state;
     const { knownEntries, isReady, awaitedStep } = report;
     const journal = journals.ensure(row);
-    // After a mismatch, the worker has read the outcomes, but has not given them to the code.
-    if (hasResumptions && mismatch === undefined) journal.saw(knownEntries);
-    const hasWork = hasResumptions && (isReady || journal.isWoken);
+    const widened = (leftOff?.widened ?? []) as taskd.WidenedWait[];
+    // Otherwise the worker has read the outcomes, but has not given them all to the code.
+    const hasSeen = mismatch === undefined && widened.length === 0;
+    if (hasResumptions && hasSeen) journal.saw(knownEntries);
+    const hasWork = hasResumptions && (isReady || journal.isWoken || widened.length > 0);
     const isIdle = knownEntries === journal.length && !hasWork;
     const awaitsBudgets =
       isIdle && !mismatch && awaitedStep !== undefined && rules >= replayRulesPayments && isAwaitable(awaitedStep);
@@ -208,10 +210,11 @@ export class AttemptEnds {
     }
     journal.isResumed = true;
     this.#steps.attemptRests(row);
-    if (!journal.isWoken && !mismatch) this.#state.outputs.suspended(row);
+    if (!journal.isWoken && hasSeen) this.#state.outputs.suspended(row);
     this.#leases.end(row);
     this.#leases.forgetTimeout(row);
     if (runs.compensates(row)) this.#state.compensations.suspended(row);
+    if (widened.length > 0) widenWaits(this.#state, this.#steps, row, widened, appendMs);
     if (awaitsBudgets) this.#steps.awaitBudgets(row, awaitedStep, appendMs);
     else if (mustWait) {
       journal.isSuspended = true;

@@ -24,6 +24,7 @@
  */
 
 import {
+  replayRulesCancels,
   replayRulesConversations,
   replayRulesDeclarations,
   replayRulesDeploys,
@@ -160,7 +161,8 @@ export class RunMachine {
     const leftOff = tryDecode(taskd.RunReport, value ?? noBytes)?.leftOff;
     if (leftOff != null) addUnderWay(journals.ensure(row), leftOff.underWay ?? []);
     if (leftOff == null || runs.compensates(row)) return undefined;
-    return rules < replayRulesConversations ? { ...leftOff, refusedSignal: null } : leftOff;
+    if (rules >= replayRulesCancels) return leftOff;
+    return { ...leftOff, widened: null, ...(rules < replayRulesConversations && { refusedSignal: null }) };
   }
 
   /**

@@ -29,6 +29,14 @@ export interface Entry {
   readonly sentMs?: number;
   /** Only in a view: the entry closes one of `Journal.acceptedWaits`. */
   readonly isAccepted?: true;
+  /** Only in a view: the entry's value in `Journal.widenings`. */
+  readonly widening?: Widening;
+}
+
+/** What newer code has added to a wait for signals. */
+export interface Widening {
+  readonly names: readonly string[];
+  readonly untilMs: number | undefined;
 }
 
 export type UntypedInput = 'all' | 'results of jobs' | undefined;
@@ -182,6 +190,8 @@ export class Journal {
   beforeEntry: number | null = null;
   /** By the id of a timer that closed while the inbox had an earlier signal: signals from this time on come after the timer. */
   lateFrom: Map<number, number> | undefined;
+  /** By the id of the wait, also after it has closed. Undefined if there are none. */
+  widenings: Map<number, Widening> | undefined;
   /** True if a signal has created the run. */
   beganWithSignal = false;
   /** True if the run has read a signal before its last restart. */
@@ -233,7 +243,11 @@ export class Journal {
    * values and the run's input to the code as plain JSON. So every later execution must get them as plain JSON too.
    */
   get untypedEntries(): number {
-    if (this.typedFrom !== null) return this.typedFrom;
+    return this.typedFrom ?? this.storedEntries;
+  }
+
+  /** The number of entries up to the last one that a worker has stored, and that closes no wait. */
+  get storedEntries(): number {
     let count = this.length;
     while (count > 0 && this.at(count - 1).closes >= 0) count--;
     return count;
@@ -251,7 +265,7 @@ export class Journal {
     return (
       600 +
       32 * this.length +
-      256 * (named + (this.marks?.size ?? 0) + (this.leftCalls?.length ?? 0)) +
+      256 * (named + (this.marks?.size ?? 0) + (this.leftCalls?.length ?? 0) + (this.widenings?.size ?? 0)) +
       32 * ((this.acceptedWaits?.size ?? 0) + (this.lateFrom?.size ?? 0)) +
       8 * (this.underWay?.length ?? 0) +
       (this.defaults?.bytes.length ?? 0)
@@ -323,6 +337,8 @@ export class Journal {
         this.waits?.delete(entry.at);
         this.places?.delete(entry.at);
         this.acceptedWaits?.delete(entry.at);
+        if (entry.closes < 0 && this.widenings?.delete(entry.at) && this.widenings.size === 0)
+          this.widenings = undefined;
       } else this.#numbers.push(entry.at, entry.closes, entry.appendMs);
     }
     for (const [id, place] of this.places ?? []) this.places!.set(id, keptBefore[place] ?? this.length);

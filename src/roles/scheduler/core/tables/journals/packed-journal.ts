@@ -278,6 +278,10 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     isGathering: journal.isGathering || null,
     beforeEntry: journal.beforeEntry,
     lateFrom: journal.lateFrom === undefined ? null : [...journal.lateFrom].flat(),
+    widenings:
+      journal.widenings === undefined
+        ? null
+        : Array.from(journal.widenings, ([wait, { names, untilMs = null }]) => ({ wait, names: [...names], untilMs })),
     beganWithSignal: journal.beganWithSignal || null,
     hasReadSignal: journal.hasReadSignal || null,
     leasedEntries: journal.leasedEntries,
@@ -351,6 +355,8 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   if (saved.stableRun != null) journal.stable = { run: saved.stableRun, ms: saved.stableMs };
   for (const { name, ids } of saved.renewedCalls as taskd.SavedTries[])
     (journal.renewedCalls ??= new Map()).set(name, ids[0]!);
+  for (const { wait, names, untilMs } of saved.widenings as taskd.SavedWidening[])
+    (journal.widenings ??= new Map()).set(wait, { names, untilMs: untilMs ?? undefined });
   journal.places = mapOf(saved.places);
   journal.lateFrom = mapOf(saved.lateFrom);
   if (saved.formerRuns.length > 0) journal.formerRuns = saved.formerRuns;
