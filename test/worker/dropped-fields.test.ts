@@ -5,6 +5,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import type { DeclaredTask } from '../../src/model/declared-task.js';
 import { type TaskContext, Worker } from '../../src/worker/worker.js';
 import { openHttpServer } from '../support/http-server.js';
+import { poll } from '../support/poll.js';
 import t from '../support/tap.js';
 import { after, before, hosted, release } from './dropped-fields-task.js';
 
@@ -33,12 +34,13 @@ const resultOf = async (id: string): Promise<unknown> => (await client.runs.resu
 
 /** Resolves with the run's `waitsFor` once that matches, or with its state if it ends first. */
 async function waitOf(id: string, pattern = /keeps the field/): Promise<string> {
-  for (;;) {
+  let found: string | undefined;
+  await poll(async () => {
     const { state, waitsFor } = (await ask('GET', `/runs/${id}`)).body;
-    if (['SUCCEEDED', 'DEAD'].includes(state)) return state;
-    if (pattern.test(waitsFor ?? '')) return waitsFor;
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
+    found = ['SUCCEEDED', 'DEAD'].includes(state) ? state : pattern.test(waitsFor ?? '') ? waitsFor : undefined;
+    return found !== undefined;
+  });
+  return found!;
 }
 
 for (const old of [release('inline', before), hosted]) {

@@ -378,7 +378,7 @@ export class SessionSteps implements StepHost<Attempt> {
   /** The HTTP API also works while the servers' upgrade is incomplete. An older scheduler would store a step without the fields that it doesn't know. */
   async #rulesRefusal(lease: Lease, steps: readonly Step[]): Promise<Refusal | undefined> {
     try {
-      await this.#readNow(lease, lease.length);
+      this.#rules = (await this.#readNow(lease, lease.length)).rules;
     } catch (error) {
       return refusalOf(error, "the steps can't be stored");
     }

@@ -136,7 +136,7 @@ testRows(
     { ...post('throttles', {}), sent: { throttle: [7, throttle] } },
     {
       ...post('suspensions', { throttle: true, error: '', knownEntries: 3 }),
-      sent: { suspend: [7, throttle, 3, undefined] },
+      sent: { suspend: [7, throttle, 3, {}] },
     },
     { ...post('suspensions', { error: '429' }), status: 400 },
     ...[{ result: 0, error: '' }, { final: true }, { retryAfterMs: 0 }, { throttle: true, final: true }].map(

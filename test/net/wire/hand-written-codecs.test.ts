@@ -116,6 +116,7 @@ t.test('hot-records.ts reads RunSubmit, RunLeased and RunReport', async (t) => {
       'progress',
       'signalsRead',
       'leftArtifacts',
+      'droppedField',
       'accepted',
       'refusedStep',
       'leftOff',
@@ -145,7 +146,11 @@ t.test('hot-records.ts writes RunLeased and RunReport', async (t) => {
     policy,
   );
   t.strictSame(notWritten('RunLeased', leased), []);
-  t.strictSame(notWritten('RunReport', writer.workerReport(sample('RunReport'))), ['unfit', 'delayByRule']);
+  t.strictSame(notWritten('RunReport', writer.workerReport(sample('RunReport'))), [
+    'unfit',
+    'delayByRule',
+    'droppedField',
+  ]);
 });
 
 t.test('submitter.ts writes RunSubmit', async (t) => {

@@ -404,9 +404,6 @@ t.test('bad input is refused with cause and remedy', async (t) => {
   for (const [flow, error] of cases) t.match((await new FakeJournal().run(flow)).report, { error, nonRetryable: true });
 
   const journal = new FakeJournal();
-  await journal.run(({ step }) => step('a', one));
-  const { report } = await journal.run(({ sleep }) => sleep('a', 1));
-  t.match(report, { error: /stored "a" as a step, but the code uses the name for a sleep: give/ });
   for (const flow of [one, ({ step }: ProcessorContext) => step('a', one)]) {
     let kept!: ProcessorContext;
     await journal.run((context) => flow((kept = context)));

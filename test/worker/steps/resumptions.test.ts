@@ -30,7 +30,7 @@ t.test('a resumption that fails on its way keeps the lines that say why', async 
 
 t.test('patched is false only for a run that had passed its place, and stays the same', async (t) => {
   const old: Flow = async ({ step, sleep }) => {
-    await step('removed', () => 1);
+    await step('first', () => 1);
     for (const name of ['week 1', 'week 2', 'end']) await sleep(name, 5);
   };
   for (const [executions, expected] of [true, true, false, false].entries()) {
@@ -41,8 +41,9 @@ t.test('patched is false only for a run that had passed its place, and stays the
       if (!hasSeenEntries) journal.seenEntries = 0;
       const answers = new Set<boolean>();
       const flow: Flow = async ({ step, sleep, patched }) => {
+        await step('first', () => 1);
         await sleep('week 1', 5);
-        await step('added', () => 1);
+        await step('added', () => 1, { catchUp: true });
         if (await patched('grace')) await sleep('grace', 5);
         answers.add(await patched('grace')).add(await patched('second'));
         for (const name of ['week 2', 'end', 'more']) await sleep(name, 5);

@@ -86,7 +86,7 @@ export const openRunRoutes: readonly Route[] = [
       ...copyFields,
       error: z.string().describe('As in a report'),
       failedStep: z.string().optional().describe('As in a report'),
-      trail: checkFields.trail.optional(),
+      trail: checkFields.trail.nullish(),
       removed: checkFields.removed,
     }),
     status: 200,
@@ -97,7 +97,8 @@ export const openRunRoutes: readonly Route[] = [
     }),
     handle: async ({ client, path, body }) => {
       const { copy, steps } = await loaded(client, path['id']!, body);
-      const isRethrown = body.failedStep !== undefined && (await steps.check({ ...body, trail: body.trail ?? [] })).fits;
+      const isRethrown =
+        body.failedStep !== undefined && (await steps.check({ ...body, trail: body.trail ?? [] })).fits;
       return { isNew: copy.isNewError(body.error, isRethrown) };
     },
   }),

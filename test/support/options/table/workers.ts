@@ -220,6 +220,7 @@ export const workerOperations: readonly Operation[] = [
       knownEntries: { testedIn: 'admin/http/http-steps' },
       accepted,
       mismatch: inStories,
+      widen: inStories,
       throttle: { value: true, as: '' },
       budget: { value: 'tokens', at: 'throttle' },
       retryAfterMs: { value: 3_600_500 },
@@ -321,7 +322,7 @@ export const workerOperations: readonly Operation[] = [
     id: 'storeTime',
     ...step,
     given: { ...lease, number: 1 },
-    rows: { ...unnamedRows, number: inStories, catchUp: inStories },
+    rows: { ...unnamedRows, number: inStories, afterStep: inStories, catchUp: inStories },
   },
   {
     id: 'cancelStep',
@@ -372,7 +373,7 @@ export const workerOperations: readonly Operation[] = [
     id: 'checkSteps',
     ...step,
     given: { ...lease, trail: [] },
-    rows: { leaseToken, trail: inStories, catchUp: inStories },
+    rows: { leaseToken, trail: inStories, catchUp: inStories, removed: inStories },
   },
   {
     id: 'loadStepValues',
@@ -381,7 +382,12 @@ export const workerOperations: readonly Operation[] = [
     rows: { leaseToken, names: { testedIn: 'admin/http/worker-values' } },
   },
   { id: 'listOpenRuns', ...onlyHttp, rows: { after: inPaging, limit: inPaging } },
-  { id: 'checkCopy', ...onlyHttp, rows: { ...copyRows, catchUp: inCopies } },
+  { id: 'checkCopy', ...onlyHttp, rows: { ...copyRows, catchUp: inCopies, removed: inCopies } },
+  {
+    id: 'checkFailureOfCopy',
+    ...onlyHttp,
+    rows: { ...copyRows, error: inCopies, failedStep: inCopies, removed: inCopies },
+  },
   { id: 'checkPatchOfCopy', ...onlyHttp, rows: { ...copyRows, name: inCopies } },
   {
     id: 'awaitStepChanges',

@@ -1,7 +1,7 @@
 /**
  * Keeps a run from the workers whose schemas would drop one of its fields: see `DroppedField` in scheduler-records.proto. One
  * worker speaks for all that have its declaration. The run waits for others until it restarts, or its task has another keeper
- * (see keepers.ts). None of this is in the log, so a new owner finds it out again.
+ * (see kept-schemas.ts). None of this is in the log, so a new owner finds it out again.
  */
 
 import type { OwnReason } from '../../../../../base/reason-sentences.js';

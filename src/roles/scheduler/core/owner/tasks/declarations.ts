@@ -6,7 +6,7 @@ import type { BatchDecider } from '../jobs/batch-decider.js';
 import type { Session, SessionInfo } from '../sessions/session.js';
 import type { Owner } from '../shared/owner.js';
 import { Elections } from './elections.js';
-import { Keepers } from './keepers.js';
+import { Keepers } from './kept-schemas.js';
 import { SetOffice } from './set-office.js';
 import { type HomeTasks, TaskCopies } from './task-copies.js';
 import { TaskOffice } from './task-office.js';
