@@ -36,7 +36,7 @@ const ofRunsAndJobs = {
   undoing: 'its steps to be undone[, which needs {first}]; only a cancel with force skips that',
   childrenStop: 'its cancelled children to stop',
   mismatch:
-    'a worker whose code fits its steps. [The code has come to {"step"}, but not to the stored step {"missing"}. If that is gone for good, add {"remove"} to "removed" in the task. ][The code uses {"changed"} for another kind of step, or without its time limit: undo that change, or rename it and list the old name in "removed". ]Otherwise start a worker of the release that has stored it, put the change behind patched, or give a new step catchUp. After a rollback, "taskctl runs catch-up" lets the older code go on, which repeats the work of a renamed step. Code that depends on something outside steps looks the same: move that into a step',
+    'a worker whose code fits its steps. [The code has not come to the stored step {"remove"}, but to {"step"}. If that stored step is gone for good, add {"remove"} to "removed" in the task. If it was renamed, put the change behind patched, or for a signal, wait for both names. If the other is new, put it behind patched, or give it catchUp. After a rollback, "taskctl runs catch-up" lets the older code go on, which repeats the work of a renamed step. Code that depends on something outside steps looks the same: move that into a step][The code uses {"changed"} for another kind of step than the run has stored, or without the time limit that has ended it. Go back to the code that has stored it, and put the change behind patched, with a new name]',
   steps: '{waits|, }[, and {more} more]',
   signal: 'the signal {"name"}[ about {"about"}][ until {time}]',
   child: 'the child of its call {"name"}',

@@ -23,6 +23,6 @@ export function widenedWait(
   return { wait: firstId, opening: taskd.Step.encode(opening!).finish(), names, delayMs, untilMs };
 }
 
-/** True if the wait has ended at a time limit that newer code has added. Code without a limit must not get that outcome. */
-export const hasMetAddedLimit = ({ state, opening }: StoredStep): boolean =>
-  state === 'timed out' && opening!.widening?.untilMs != null;
+/** True if the wait has ended at its time limit, and code without a limit must not get that outcome. */
+export const needsTimeLimit = ({ state, opening }: StoredStep): boolean =>
+  state === 'timed out' && (opening!.isRequired === true || opening!.widening?.untilMs != null);

@@ -30,27 +30,29 @@ t.test('new code is tried on copies of the runs', async (t) => {
   const before = await timelines();
 
   const fitting: Record<string, Parameters<typeof order>[0]> = {
-    'the values have their types': async ({ step }) => {
+    'the values have their types': async ({ step, waitFor }) => {
       if (!((await step<unknown>('charge', never)) instanceof Date)) await step('misread', never);
       await step('pack', never);
+      await waitFor('paid');
     },
-    'a patch, a status and an appended step': async ({ step, patched, setStatus }) => {
+    'a patch, a status and an appended step': async ({ step, patched, setStatus, waitFor }) => {
       await step((await patched('v2')) ? 'charge v2' : 'charge', never);
       await setStatus('charged');
       await step('pack', never);
-      await step('appended', never, { uses: { missing: 1 }, undo: never, timeoutMs: 60_000 });
+      const appended = step('appended', never, { uses: { missing: 1 }, undo: never, timeoutMs: 60_000 });
+      await Promise.all([appended, waitFor('paid')]);
     },
     'new waits and calls': async ({ step, sleep, waitFor, call, emit }) => {
       await step('charge', never);
       await step('pack', never);
       await emit('packed');
-      await Promise.all([sleep('a', 60_000), waitFor(['b', 'c']), call('d', { processor: 'child' })]);
+      await Promise.all([sleep('a', 60_000), waitFor(['paid', 'c']), call('d', { processor: 'child' })]);
     },
-    'slow work outside steps': async ({ step }) => {
+    'slow work outside steps': async ({ step, waitFor }) => {
       // Real time: it stands for work outside steps.
       const slow = setTimeout(50).then(() => step('pack', never));
       await step('charge', never);
-      await Promise.all([step('label', never), slow]);
+      await Promise.all([step('label', never), slow, waitFor('paid')]);
     },
   };
   for (const [name, run] of Object.entries(fitting))
@@ -72,6 +74,18 @@ t.test('new code is tried on copies of the runs', async (t) => {
       name,
     );
   }
+  const run = (_: number, { step, waitFor }: TaskContext) =>
+    step('charge', never)
+      .then(() => waitFor('paid'))
+      .then(never);
+  const waiting = await checkOpenRuns(client, [task({ app: 'shop', name: 'order', run })]);
+  t.match(waiting.unfit, { length: 20, 0: { missing: 'pack' } }, 'code that skips a step, and then only waits');
+  const skipping = task({ app: 'shop', name: 'order', run: (_: number, { step }) => step('charge', never) });
+  t.match((await checkOpenRuns(client, [skipping])).unfit[0], { missing: 'pack' });
+  t.match(await checkOpenRuns(client, [task({ app: 'shop', name: 'order', removed: ['pack'], run })]), {
+    checked: 20,
+    unfit: { length: 0 },
+  });
   t.equal(calls, 0);
   t.strictSame(await timelines(), before);
   await t.rejects(checkOpenRuns(client, old as never), { message: /give the list of tasks/ });

@@ -4,7 +4,7 @@ import type { JournalReader } from '../../model/journal/journal-reader.js';
 import { type ListedStep, listedStep } from '../../model/journal/listed-step.js';
 import type { StoredStep } from '../../model/journal/stored-step.js';
 import { stepKey } from '../../model/step-keys.js';
-import { hasMetAddedLimit, hasTimeLimit, mayWiden } from '../../model/widening.js';
+import { hasTimeLimit, mayWiden, needsTimeLimit } from '../../model/widening.js';
 import { isLoadable, type JournalStart, placeOfValue } from '../../worker/steps/journal-link.js';
 
 export interface ToldStep extends ListedStep {
@@ -24,7 +24,7 @@ export interface ToldStep extends ListedStep {
   readonly widening?: { readonly mayWiden: true; readonly hasTimeLimit: boolean };
   /** The code has cancelled it. */
   readonly isOwnCancel?: true;
-  /** For a wait that has taken a signal, or has met an added time limit: code that lacks this must suspend the run with a mismatch. */
+  /** For a wait that has taken a signal, or has timed out: code that lacks this must suspend the run with a mismatch. */
   readonly mustFit?: true;
   /** As in its first entry. `isAside` is the API's name for `Step.is_catch_up`. */
   readonly checks?: { readonly isChecked: true } | { readonly isAside: true };
@@ -145,7 +145,7 @@ export class ToldSteps {
     const { seenEntries = 0, checkedFrom = 0 } = this.#start;
     const isWidenable =
       this.#checks && this.#start.mayWiden && mayWiden(stored, Math.max(seenEntries, this.#lastStored));
-    const mustFit = this.#checks && (stored.hasSignal || hasMetAddedLimit(stored)) && stored.firstId >= checkedFrom;
+    const mustFit = this.#checks && (stored.hasSignal || needsTimeLimit(stored)) && stored.firstId >= checkedFrom;
     return {
       ...listed,
       isSeen: this.isSeen(stored),

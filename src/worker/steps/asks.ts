@@ -17,7 +17,7 @@ import { decodePayload, isJson, type PayloadFormat, resultValue } from '../../mo
 import { patchName, replyName, restartName, statusName, timeName, undoName } from '../../model/step-keys.js';
 import { signalSchema } from '../../model/task-signals.js';
 import { noClasses } from '../../model/values/classes.js';
-import { hasMetAddedLimit, hasTimeLimit } from '../../model/widening.js';
+import { hasTimeLimit, needsTimeLimit } from '../../model/widening.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
 import type { Span } from '../../runtime/node/tracing.js';
@@ -258,7 +258,7 @@ export class Asks implements AskOwner {
     const ask = slot.ask!;
     this.#hands++;
     this.#shared.unsettled.delete(ask);
-    const isUnexpected = slot.stored && hasMetAddedLimit(slot.stored) && !hasTimeLimit(ask.begin!()!);
+    const isUnexpected = slot.stored && needsTimeLimit(slot.stored) && !hasTimeLimit(ask.begin!()!);
     if (isUnexpected && this.#shared.core.mustFit(slot))
       return void this.#leave(ask, { step: slot.name, missing: slot.name });
     ask.begin = undefined;

@@ -48,7 +48,7 @@ export class DryRun {
     const link: JournalLink = {
       store: (steps) => copy.store(steps),
       read: (from) => copy.read(from),
-      linger: (limitMs) => this.#patience(limitMs),
+      linger: () => this.#onlyWaits(),
       suspend: () => this.#judge(),
       payments: () => freePayments,
     };
@@ -84,6 +84,13 @@ export class DryRun {
     const { error, failedStep } = failureReport(thrown);
     const isRethrown = failedStep != null && this.#attempt.flow.execution?.hasReachedPast === true;
     return this.#copy.isNewError(error ?? '', isRethrown) ? errorLine(error ?? '') : undefined;
+  }
+
+  /** Code that only waits must have come to all stored steps too. Otherwise its run is held when it goes on. */
+  #onlyWaits(): Promise<void> {
+    const { execution, start } = this.#attempt.flow;
+    void execution!.fitted();
+    return this.#patience(lingerLimitMs(start.length));
   }
 
   /** As on a worker, work outside steps gets time to come to a missing step. */

@@ -41,7 +41,12 @@ t.test('a copy answers like the run, stores nothing, and is refused once the run
   t.match(copy, { arguments: 7, steps: [{ name: 'charge', value: 5, isChecked: true }, { state: 'waiting' }] });
   const known = { entries: copy.entries, idempotencyBase: copy.idempotencyBase };
   const renamed = { ...known, trail: ['charge v2'] };
-  t.strictSame(await send('/checks', renamed), [200, { fits: false, held: ['charge v2'], missing: ['charge'] }]);
+  t.strictSame(await send('/checks', renamed), [
+    200,
+    { fits: false, held: ['charge v2'], missing: ['charge', 'packed'] },
+  ]);
+  const removed = await send('/checks', { ...renamed, removed: ['charge', 'pack*'] });
+  t.strictSame(removed, [200, { fits: true, held: [], missing: [] }]);
   const caughtUp = await send('/checks', { ...renamed, catchUp: ['charge v2'] });
   t.strictSame(caughtUp, [200, { fits: false, held: [], missing: [] }]);
   t.strictSame(await send('/patches', { ...known, name: 'v2', trail: [] }), [200, { patched: false }]);

@@ -175,6 +175,12 @@ export const deploys: readonly Story[] = [
     ],
     expect: { state: 'CANCELLED', did: [] },
   },
+  {
+    name: 'code without a time limit does not get the timeout of a wait that began with one',
+    code: [{ waitFor: 'ok', hours: 2 }],
+    events: [{ waitingAt: 'ok', deploy: [{ waitFor: 'ok' }, pack] }, cancelHeld],
+    expect: { state: 'CANCELLED', did: [] },
+  },
   held('a renamed step', [price], [{ step: 'price v2' }], ['price']),
   held(
     'a renamed step in a branch',

@@ -205,8 +205,7 @@ t.test('a branch that reaches the missing step after long work outside steps wak
     await worker({
       async flow(_, { step, waitFor }) {
         const slow = elapse(4_000).then(() => step('slow', () => did.push('slow')));
-        await Promise.all([slow, isDeployed && step('added', () => did.push('added'))]);
-        await waitFor('done');
+        await Promise.all([slow.then(() => waitFor('done')), isDeployed && step('added', () => did.push('added'))]);
       },
     });
     const { id } = await client.runs.submit('a', { processor: 'flow' });
@@ -217,6 +216,28 @@ t.test('a branch that reaches the missing step after long work outside steps wak
     t.match(await client.runs.get(id), { waitReason: { code: 'mismatch' } });
     t.match(await client.runs.result(id, 6_000), { state: 'SUCCEEDED' });
     t.same(did, ['slow', 'added']);
+  }),
+);
+
+t.test('a held run says what to add to removed, or that a kind has changed', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    let isDeployed = false;
+    await worker({
+      async flow(change: string, { step, sleep, patched, waitFor }) {
+        if (!isDeployed) await Promise.all([patched('fraud'), step('pay', () => 1)]);
+        else if (change === 'kind') await sleep('pay', 1);
+        await waitFor('done');
+      },
+    });
+    const submit = async (change: string) =>
+      (await client.runs.submit('a', { processor: 'flow', arguments: change })).id;
+    const ids = [await submit('kind'), await submit('removal')];
+    await elapse(5_000);
+    isDeployed = true;
+    for (const id of ids) await client.runs.signal(id, 'done');
+    await elapse(5_000);
+    t.match((await client.runs.get(ids[0]!)).waitsFor, /uses "pay" for another kind of step/);
+    t.match((await client.runs.get(ids[1]!)).waitsFor, /add "fraud" to "removed"/);
   }),
 );
 

@@ -67,7 +67,7 @@ t.test('each attempt has its own log lines, once', (t) =>
     await worker({
       async p(_, { log, attempt, sleep }) {
         log(`try ${attempt}`);
-        await sleep(`nap ${attempt}`, 5_000);
+        await sleep(`nap ${attempt}`, 5_000, { catchUp: true });
         if (attempt === 1) throw new Error('down');
       },
     });
