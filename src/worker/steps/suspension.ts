@@ -62,7 +62,8 @@ export class Suspension {
   suspend(isReady: boolean, throttle: EarlyThrottle | undefined, awaited: PayingStep | undefined): void {
     const { attempt, core, link } = this.#shared;
     this.#busyTimer?.cancel();
-    const { known } = core.feed;
+    // Code that leaves has not got the outcomes that are known.
+    const known = isReady && core.state.brake === 'leaving' ? 0 : core.feed.known;
     this.hasGivenUp = !isReady && core.givesUp;
     attempt.flow.leftOff = core.leftOff(this.hasGivenUp ? 'gives up' : 'suspends');
     const report = (): void => {

@@ -259,6 +259,7 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
 
   /** True if a suspension must say why the code can't go on with this run. */
   get givesUp(): boolean {
+    if (this.#leavesWith?.refusedSignal) return true;
     // With the result of a step that was merely slow, the next execution may come to what this one has missed.
     if (this.#state.brake === 'leaving' && this.#stalledSteps?.some(({ end }) => end === 'succeeded')) return false;
     return this.#leavesWith !== undefined || (this.#widened === undefined && this.mismatch !== undefined);
