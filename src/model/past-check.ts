@@ -3,7 +3,8 @@
  *
  * A step, call, sleep or wait is *new* if the run has no entry for it, and doesn't list it as *under way*. An execution begins
  * nothing new, and doesn't return, until the code has asked for each stored step, call, sleep, wait and true patch. Code that
- * depends only on its arguments and outcomes is never held back.
+ * depends only on its arguments and outcomes is never held back. A step that has only failed tries is new again once an execution
+ * has stored work without asking for it, since that code may have replaced it.
  *
  * The code need not ask for what its task lists as removed, or for a step that has only failed tries. What *catches up* is never
  * held back, and need not be asked for: see `isCatchUp`. passable-entries.ts has the rule of entries without `Step.is_required`.
@@ -55,6 +56,12 @@ export class PastCheck {
   readonly #listed = new Set<number>();
   /** The names that this execution has asked for, and that have neither an entry nor a place in its list. */
   readonly #unlisted = new Set<string>();
+  /** The same for steps that have only failed tries. They need a place only in a list that begins after their first entry. */
+  readonly #unlistedTries = new Set<string>();
+  /** The index of the entry that has begun the journal's list. */
+  #listIndex = -1;
+  /** The same for the latest list with a required entry. Those of earlier rules lack the steps that have tries. */
+  #wholeListIndex = -1;
   /** The new names that were asked for while a step was `missing`. */
   readonly #held = new Set<string>();
   #hasNew = false;
@@ -69,7 +76,11 @@ export class PastCheck {
 
   /** Takes each entry that an earlier execution has stored, in order. */
   read(step: Step, id: number, index: number): void {
-    if (step.beginsList) this.#listed.clear();
+    if (step.beginsList) {
+      this.#listed.clear();
+      this.#listIndex = index;
+    }
+    if (step.isRequired) this.#wholeListIndex = this.#listIndex;
     for (const hash of step.underWay ?? []) this.#listed.add(hash);
     if (!step.isChecked || !isWork(step) || isCatchUp(step) || id < (this.#past.checkedFrom ?? 0)) return;
     this.#hasWork = true;
@@ -88,9 +99,13 @@ export class PastCheck {
   /** The code has come to this name. `mayBeNew`: it has no entry, and doesn't catch up. `latest` is the place of its latest outcome. */
   asked(name: string, mayBeNew: boolean, latest: number): void {
     if (this.#unasked.size > 0) this.#unasked.delete(name);
+    const stored = mayBeNew ? undefined : this.#journal.steps.get(name);
+    const hasOnlyTries = stored?.kind === 'step' && !stored.hasEnded && !stored.isCatchUp;
+    if (hasOnlyTries) this.#unlistedTries.add(name);
+    const isNewUnlessListed = mayBeNew || (hasOnlyTries && stored.firstIndex < this.#wholeListIndex);
     if (name === returnName) {
       if (this.wouldHoldReturn([], latest)) this.#held.add(name);
-    } else if (mayBeNew && this.#unasked.size > 0 && !this.#listed.has(hashOfName(name))) {
+    } else if (isNewUnlessListed && this.#unasked.size > 0 && !this.#listed.has(hashOfName(name))) {
       if (!this.#hasNew) this.#passable?.passOver(this.#unasked, latest, 'begins');
       this.#hasNew = true;
       this.#held.add(name);
@@ -136,17 +151,28 @@ export class PastCheck {
     this.#unlisted.delete(step.name!);
     step.isChecked = true;
     if (isRequired) step.isRequired = true;
-    if (!isWork(step)) return;
+    if (!isWork(step)) {
+      if (!this.#hasList && kindOfEntry(step) === 'step') this.#unlistedTries.add(step.name!);
+      return;
+    }
     this.#hasWork = true;
+    this.#unlistedTries.delete(step.name!);
+    this.#listTries();
     if (!this.#hasList) step.beginsList = this.#hasList = true;
     if (this.#unlisted.size === 0) return;
     step.underWay = Array.from(this.#unlisted, hashOfName);
     this.#unlisted.clear();
   }
 
+  #listTries(): void {
+    for (const name of this.#unlistedTries) if (!this.#held.has(name)) this.#unlisted.add(name);
+    this.#unlistedTries.clear();
+  }
+
   /** What the execution's report adds to the list, with the names whose entries a replay may drop. */
   leftUnderWay(redone: readonly string[] = []): number[] {
     if (!this.#hasWork) return [];
+    if (this.#hasList) this.#listTries();
     const hashes = [...this.#unlisted, ...redone].map(hashOfName);
     return this.#hasList ? hashes : hashes.filter((hash) => !this.#listed.has(hash));
   }

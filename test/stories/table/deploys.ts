@@ -286,6 +286,27 @@ export const deploys: readonly Story[] = [
     expect: { state: 'SUCCEEDED', did: ['charge', 'charge v2'] },
   },
   {
+    name: 'older code does not try a step again that newer code has renamed',
+    code: [{ step: 'charge', tries: 2, fails: 1 }, pause],
+    events: [
+      { waitingAt: 'charge', deploy: [{ step: 'charge v2' }, pause] },
+      { waitingAt: 'pause', deploy: [{ step: 'charge', tries: 2 }, pause] },
+      { ...cancelHeld, hour: 4 },
+    ],
+    expect: { state: 'CANCELLED', did: ['charge', 'charge v2'] },
+  },
+  {
+    name: 'older code does not try a step again before which newer code awaits an approval',
+    code: [{ step: 'refund', tries: 2, fails: 1 }],
+    events: [
+      { waitingAt: 'refund', deploy: [{ waitFor: 'approval' }, { step: 'refund', tries: 2 }] },
+      { waitingAt: 'approval', deploy: [{ step: 'refund', tries: 2 }] },
+      { hour: 1, signal: 'approval', value: false },
+      cancelHeld,
+    ],
+    expect: { state: 'CANCELLED', did: ['refund'] },
+  },
+  {
     name: 'a replay goes on after the step before its failure was removed',
     option: 'removed',
     code: [survey, { step: 'ship', fails: 1 }],
