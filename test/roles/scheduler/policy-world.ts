@@ -55,7 +55,8 @@ export async function onStage(
       client: new TaskdClient({ servers: [address], runtime }),
       newClient: (options) => new TaskdClient({ servers: [address], runtime, ...options }),
       program(use, options) {
-        const program = world.process('program');
+        let program = world.process('program');
+        for (let number = 2; program.isAlive; number++) program = world.process(`program${number}`);
         program.start((runtime) => void use(new TaskdClient({ servers: [address], runtime, ...options }), runtime));
         return () => program.kill();
       },
