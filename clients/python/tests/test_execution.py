@@ -144,7 +144,10 @@ def test_the_error_of_a_child() -> None:
 
 def test_no_step_executes_if_the_stored_ones_do_not_fit() -> None:
     stored = {"name": "a", "kind": "sleep", "state": "succeeded"}
-    report = execute(lambda ctx: ctx.step("a", str), {"steps": [stored]}).report
+    server = execute(lambda ctx: ctx.step("a", str), {"steps": [stored]})
+    assert [each["mismatch"] for each in server.bodies("suspensions")] == [{"step": "a", "missing": "a"}]
+    assert server.bodies("starts") == server.bodies("steps") == []
+    report = execute(lambda ctx: ctx.step("a", str), {"steps": [stored], "isCancelled": True}).report
     assert "stored as a sleep, not a step" in report["error"] and report["final"]
 
 

@@ -157,4 +157,4 @@ def test_the_loop_keeps_its_own_task_factory(server: Taskd, app: str, has_factor
             assert loop.get_task_factory() is own
 
     asyncio.run(main())
-    assert ("AsyncContext.sleep" in made) == has_factory
+    assert ("Lock.acquire" in made) == has_factory

@@ -52,8 +52,9 @@ async def goes_on(ctx: taskd.AsyncContext, _: int) -> None:
 
 
 def test_new_code_is_tried_on_copies(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
-    def check(function: Any, **options: Any) -> OpenRunsReport:
-        return check_open_runs(client, [taskd.Worker(app, url=server.url).task(function, name="order")], **options)
+    def check(function: Any, *removed: str, **options: Any) -> OpenRunsReport:
+        task = taskd.Worker(app, url=server.url).task(function, name="order", removed=removed)
+        return check_open_runs(client, [task], **options)
 
     assert check(same) == OpenRunsReport(0, 0, [])
     order = worker.task(old, name="order")
@@ -62,8 +63,9 @@ def test_new_code_is_tried_on_copies(server: Taskd, client: taskd.Client, worker
         until(lambda: all(len(server.get(f"/runs/{each}/steps")["steps"]) == 3 for each in ids))
     order.submit(22)
     before = [server.get(f"/runs/{each}/timeline") for each in ids]
-    for function in (same, guarded, goes_on):
-        assert check(function) == OpenRunsReport(23, 20, []), function
+    assert check(same) == OpenRunsReport(23, 20, [])
+    for function in (guarded, goes_on):
+        assert check(function, "paid") == OpenRunsReport(23, 20, []), function
     for function in (renamed, renamed_in_a_branch):
         assert set(check(function, all=True).unfit) == {UnfitRun(each, "pack v2", "pack") for each in ids}, function
     assert [server.get(f"/runs/{each}/timeline") for each in ids] == before

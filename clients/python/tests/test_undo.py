@@ -200,7 +200,8 @@ def test_a_processor_that_never_ends_does_not_block_the_undos(loops: bool) -> No
                 await asyncio.sleep(0.5 if loops else 999)
 
     server = execute(work, undoing("room"))
-    assert (list(map(round, server.times("steps"))), server.report) == ([11], {"result": None})
+    report = {"result": None} | ({"refusedStep": "paid"} if loops else {})
+    assert (list(map(round, server.times("steps"))), server.report) == ([11], report)
 
 
 def test_the_wait_for_a_step_that_the_code_has_lost_ends() -> None:

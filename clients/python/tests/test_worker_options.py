@@ -92,7 +92,8 @@ def test_the_login(server: Taskd, app: str, sent: list[Any]) -> None:
     with worker:
         assert sent[0].items() >= {field: value for _, field, value in LOGIN.values()}.items()
         assert sent[0]["batches"] == {"index": {"size": 5, "waitMs": 250}}
-    local = {"outbox", "app", "url", "drain_timeout", "plain_json", "pool", "middleware", "step_retry", "catch_up"}
+    local = {"outbox", "app", "url", "drain_timeout", "plain_json", "pool", "middleware"}
+    local |= {"step_retry", "catch_up", "removed"}
     assert inspect.signature(taskd.Worker).parameters.keys() - local == LOGIN.keys()
 
 
