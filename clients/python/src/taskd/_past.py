@@ -19,6 +19,8 @@ class Past:
         """`check` returns the entries that the code has asked for, and the server's verdict on these."""
         self._turns, self._check = turns, check
         self._unasked = {entry for entry, each in turns.stored.items() if each.get("isChecked")}
+        self._entries = {name: entry for entry in self._unasked if (name := turns.stored[entry]["name"]) != entry}
+        """By the server's name, where that differs: a signal's name may be too long for its number."""
         self._checking = asyncio.Lock()
         self._checked: set[str] = set()
         self._held: set[str] = set()
@@ -60,11 +62,13 @@ class Past:
         """For a suspension."""
         if not self._waiting:
             return {}
-        return {"mismatch": {"step": next(iter(self._waiting)).name, "missing": next(iter(self._missing))}}
+        missing = self._turns.stored[next(iter(self._missing))]["name"]
+        return {"mismatch": {"step": next(iter(self._waiting)).name, "missing": missing}}
 
     def _judged(self, checked: set[str], verdict: Json) -> None:
         self._checked, self._held = checked, set(verdict["held"])
-        self._missing = dict.fromkeys(filter(self._unasked.__contains__, verdict["missing"]))
+        missing = (self._entries.get(name, name) for name in verdict["missing"])
+        self._missing = dict.fromkeys(filter(self._unasked.__contains__, missing))
         if verdict["fits"] or (self._held and not self._missing):
             self._release()
 
