@@ -19,6 +19,8 @@ from .._http import Request, path_of
 from .._lease import Lease
 from .._middleware import Middleware
 from .._model import Json
+from .._numbered import signals_of, taken_signal
+from .._past import PATCH_PREFIX
 from .._processor import Processor
 from .._threads import Threads, start_daemon
 from .._turns import entry_name, list_entry
@@ -37,7 +39,7 @@ class UnfitRun:
     step: str
     """The new step, call or wait that would be held back. Empty with `error`."""
     missing: str
-    """The stored step to which the code has not come. Empty with `error`."""
+    """The stored step to which the code has not come, by the name that `removed` takes. Empty with `error`."""
     error: str | None = None
     """The first line of what the code raises, where earlier code did not."""
 
@@ -134,11 +136,21 @@ async def _try(
             if (await lease.ask("failures", failure | {"removed": task._skippable}))["isNew"]:
                 error = f"{type(lease.error).__name__}: {lease.error}" if lease.error else body["error"]
                 return {"step": "", "missing": "", "error": error.partition("\n")[0]}
-        return cast(Json, body.get("mismatch", {}))
+        return _as_shown(body["mismatch"], run["steps"]) if "mismatch" in body else {}
     except Conflict:
         return None
     finally:
         leave()
+
+
+def _as_shown(mismatch: Json, steps: Sequence[Json]) -> Json:
+    """Names the missing step as `removed` lists it. For a worker, the server does that."""
+    stored = next((each for each in steps if each["name"] == mismatch["missing"]), None)
+    if stored is None or mismatch["step"] == mismatch["missing"]:
+        return mismatch
+    if "signals" in stored or "signal" in stored:
+        return mismatch | {"missing": taken_signal(stored) or signals_of(stored)[0]}
+    return mismatch | {"missing": stored["name"].removeprefix(PATCH_PREFIX)}
 
 
 class _DryLease(Lease):
