@@ -51,6 +51,11 @@ async def goes_on(ctx: taskd.AsyncContext, _: int) -> None:
     await asyncio.gather(ctx.sleep("a", 60), ctx.wait_for(["b", "c"]), ctx.call("d", "child"))
 
 
+def skips_and_waits(ctx: taskd.Context, _: int) -> None:
+    ctx.step("charge", never)
+    ctx.wait_for("paid")
+
+
 def test_new_code_is_tried_on_copies(server: Taskd, client: taskd.Client, worker: taskd.Worker, app: str) -> None:
     def check(function: Any, *removed: str, **options: Any) -> OpenRunsReport:
         task = taskd.Worker(app, url=server.url).task(function, name="order", removed=removed)
@@ -66,6 +71,8 @@ def test_new_code_is_tried_on_copies(server: Taskd, client: taskd.Client, worker
     assert check(same) == OpenRunsReport(23, 20, [])
     for function in (guarded, goes_on):
         assert check(function, "paid") == OpenRunsReport(23, 20, []), function
+    assert {each.missing for each in check(skips_and_waits).unfit} == {"pack"}
+    assert check(skips_and_waits, "pack") == OpenRunsReport(23, 20, [])
     for function in (renamed, renamed_in_a_branch):
         assert set(check(function, all=True).unfit) == {UnfitRun(each, "pack v2", "pack") for each in ids}, function
     assert [server.get(f"/runs/{each}/timeline") for each in ids] == before

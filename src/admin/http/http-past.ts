@@ -1,7 +1,7 @@
 /** Applies model/past-check.ts for an HTTP worker with "checksSteps". See worker-trail.ts for its trail. */
 import type { JournalReader } from '../../model/journal/journal-reader.js';
 import { PastCheck } from '../../model/past-check.js';
-import type { Removed } from '../../model/removed.js';
+import { everything, type Removed } from '../../model/removed.js';
 import { isCatchUp } from '../../model/step-kinds.js';
 import type { JournalStart, Step } from '../../worker/steps/journal-link.js';
 import { followed } from './worker-trail.js';
@@ -41,9 +41,9 @@ export class HttpPast {
     return check.comparison;
   }
 
-  /** The worker wants to begin something that has no entry. It has held back what it must, so this only lists the name. */
+  /** The worker wants to begin this. It has held back what it must, so this only lists the name. */
   begins(name: string): void {
-    this.#list.asked(name, true, Number.POSITIVE_INFINITY);
+    this.#list.asked(name, !this.#journal.steps.has(name), Number.POSITIVE_INFINITY);
   }
 
   storing(step: Step, isRequired = true): void {
@@ -56,10 +56,10 @@ export class HttpPast {
   }
 
   get #list(): PastCheck {
-    return (this.#lister ??= this.#newCheck());
+    return (this.#lister ??= this.#newCheck(everything));
   }
 
-  #newCheck(removed?: Removed): PastCheck {
+  #newCheck(removed: Removed | undefined): PastCheck {
     const check = new PastCheck(this.#start, this.#journal);
     for (const entry of this.#entries) check.read(...entry);
     check.loaded(removed);

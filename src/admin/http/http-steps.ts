@@ -494,7 +494,7 @@ export class HttpSteps {
 
   /** The worker wants to begin this step or call, whether or not it may. */
   begins(name: string): void {
-    if (!this.#journal.steps.has(name)) this.#past?.begins(name);
+    this.#past?.begins(name);
   }
 
   /** Says which of the names in the trail must wait. */

@@ -587,7 +587,10 @@ class Journal:
             return known | (self.throttle.fields() if self.throttle else {"mismatch": self._mismatch})
         if self._widened:
             return known | {"widen": self._widened}
-        return known | (self._past.fields() if self._past else {})
+        held = self._past.fields() if self._past else {}
+        if self._lease.is_copy and not held and self.may_lack_steps:
+            return {"check": {"trail": [*self._told_trail(), RETURN], "removed": self._removed}}
+        return known | held
 
     def emitted(self, value: object, name: str | None) -> Emitted:
         """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""

@@ -41,6 +41,8 @@ class Lease:
     """Other threads may call only `check`, `await_stop`, `notice`, `call_later`, `write` and `set_progress`."""
 
     steps_executing = 0
+    is_copy = False
+    """`check_open_runs` executes the run's copy."""
     may_finish_step = False
     """The stop is a cancel without force, or a suspension, so the server waits for the steps that are executing."""
     late_undo_seconds = 3_600

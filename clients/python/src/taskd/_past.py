@@ -40,7 +40,9 @@ class Past:
         return bool(self._unasked)
 
     def may_hold(self, ask: Ask) -> bool:
-        return bool(self._unasked) and not ask.catches_up and ask.entry not in self._turns.stored
+        stored = self._turns.stored.get(ask.entry)
+        is_new = not stored or (stored["kind"] == "step" and stored["state"] == "waiting")
+        return is_new and bool(self._unasked) and not ask.catches_up
 
     async def passed(self, ask: Ask) -> None:
         """Returns when the ask may begin. The run may leave its worker meanwhile."""

@@ -73,8 +73,9 @@ export class Shipments extends User {
 }
 
 function fits({ flow }: Release, stored: readonly string[]): boolean {
-  if (flow === 'insert') return stored.includes('audit');
-  if (flow === 'patch') return true;
-  const isRenamed = stored.includes('charge v2') || stored.includes('taskd.patched v2');
-  return flow === 'rename' ? !stored.includes('charge') : !isRenamed;
+  if (flow !== 'append' && stored.includes('survey')) return false;
+  if (stored.includes('audit') !== (flow === 'insert')) return false;
+  if (flow === 'patch') return stored.includes('taskd.patched v2') || !stored.includes('charge v2');
+  if (stored.includes('taskd.patched v2')) return false;
+  return !stored.includes(flow === 'rename' ? 'charge' : 'charge v2');
 }

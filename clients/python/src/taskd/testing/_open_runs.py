@@ -20,7 +20,7 @@ from .._lease import Lease
 from .._middleware import Middleware
 from .._model import Json
 from .._numbered import signals_of, taken_signal
-from .._past import PATCH_PREFIX
+from .._past import PATCH_PREFIX, RETURN
 from .._processor import Processor
 from .._threads import Threads, start_daemon
 from .._turns import entry_name, list_entry
@@ -136,6 +136,9 @@ async def _try(
             if (await lease.ask("failures", failure | {"removed": task._skippable}))["isNew"]:
                 error = f"{type(lease.error).__name__}: {lease.error}" if lease.error else body["error"]
                 return {"step": "", "missing": "", "error": error.partition("\n")[0]}
+        # Code that only waits must have come to all stored steps too. Otherwise its run is held when it goes on.
+        if "check" in body and (missing := (await lease.ask("checks", body["check"]))["missing"]):
+            body["mismatch"] = {"step": RETURN, "missing": missing[0]}
         return _as_shown(body["mismatch"], run["steps"]) if "mismatch" in body else {}
     except Conflict:
         return None
@@ -156,6 +159,7 @@ def _as_shown(mismatch: Json, steps: Sequence[Json]) -> Json:
 class _DryLease(Lease):
     """Lets no step begin. What the code stores stays in memory, and none of its waits ends."""
 
+    is_copy = True
     refusal: TaskdError | None = None
     is_woken = _is_held = False
 
