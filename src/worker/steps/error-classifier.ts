@@ -49,9 +49,7 @@ export class ErrorClassifier<A extends Manner> {
     const members: unknown[] = thrown instanceof AggregateError ? [thrown.errors].flat() : [thrown];
     if (slot?.end === 'cancelled' && members.every((each) => this.#handed.get(each)?.end === 'cancelled'))
       return cancelled(failure as AttemptStopped);
-    // This step has failed before the cancel, so the code has not failed to undo anything.
-    if (this.#core.state.cancel !== 'none' && slot?.end === 'failed' && slot.ask!.isCancellable && !slot.follows)
-      return cancelled(new AttemptStopped('cancelled'));
+    if (slot !== undefined && this.#isMadeGood(slot)) return cancelled(new AttemptStopped('cancelled'));
     const { redoSteps, redoIfFailed } = toRedo(this.#core.trail, slot);
     const isRepeated = slot !== undefined && slot.end !== 'cancelled';
     // The next attempt would try a step with an unstored failure again, and may then end differently.
@@ -63,6 +61,19 @@ export class ErrorClassifier<A extends Manner> {
     const error = withAdvice(report.error ?? '', advice);
     const retry = isFinal ? { nonRetryable: true, retryAfterMs: null } : {};
     return new JudgedFailure({ ...report, ...retry, error, redoSteps, redoIfFailed }, original);
+  }
+
+  /** True for a step that has failed before the run's cancel, if the code has then done work that outlasts the cancel. */
+  #isMadeGood({ end, ask, follows, asksBefore }: Slot<A>): boolean {
+    const { state, trail } = this.#core;
+    if (state.cancel === 'none' || end !== 'failed' || !ask!.isCancellable || follows) return false;
+    const isUndoing = (each: Slot<A>): boolean =>
+      each.askNumber > asksBefore &&
+      each.end === 'succeeded' &&
+      !each.isWait &&
+      !each.ask!.isCancellable &&
+      !each.stored!.isNote;
+    return trail.visits.values().some(isUndoing);
   }
 
   /** `parts` are the errors in `original` that the processor has got from its steps. */

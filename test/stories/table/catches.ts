@@ -122,6 +122,16 @@ export const catches: readonly Story[] = [
     expect: { state: 'CANCELLED', did: ['charge', 'ship', 'refund', 'refund'], isUndoIncomplete: false },
   },
   {
+    name: 'a failure from before the cancel that the code only passes on is no clean cancel',
+    code: [
+      { keep: 'parcel', promise: { ...outOfStock, tries: 1 } },
+      { sleep: 'pause', hours: 2, cancellable: false },
+      { join: 'parcel' },
+    ],
+    events: [{ hour: 1, cancel: true }],
+    expect: { state: 'DEAD' },
+  },
+  {
     name: 'a step is not named for the caught failure of another branch',
     code: [{ all: [outOfStock, [{ step: 'pack' }, { step: 'weigh' }, { ...shaky, step: 'label' }]], settled: true }],
     events: [{ waitingAt: 'label', cancel: true }],

@@ -936,6 +936,8 @@ class Journal:
         if not (ask.is_note or (ask.is_wait and not ask.is_cancellable)):
             self._trail.work_ended(has_failed=stored["state"] == "failed")
         match stored["state"]:
+            case "succeeded" if not (ask.is_cancellable or ask.is_wait or ask.is_note or ask.is_nested):
+                self._cancel.outlasted()
             case "failed":
                 error = cause = error_from(stored["errorFields"])
                 if ask.kind == "step" and stored["errorFields"].get("python", {}).get("isCaught"):

@@ -22,6 +22,8 @@ class RunCancel:
     def __init__(self, lease: Lease, branches: Branches, trail: Trail) -> None:
         self._lease, self._branches, self._trail = lease, branches, trail
         self._old_failures: list[BaseException] = []
+        self._made_good = 0
+        """How many of these the code has got before some work that outlasts the cancel."""
         earlier = itertools.takewhile(lambda each: not is_run_cancel(each), lease.run.get("steps", ()))
         self._before = {each["name"] for each in earlier} if self.is_owed else set()
 
@@ -48,12 +50,16 @@ class RunCancel:
         return bool(ask.is_wait or ask.undo or self._lease.is_undoing or not run.get("beginsStepsAfterCancel"))
 
     def failed(self, ask: Ask, error: Exception) -> None:
-        """The code gets a stored failure. If that is older than the cancel, raising it again fails no undoing."""
+        """The code gets a stored failure. If that is older than the cancel, it may raise it again after its undoing."""
         if ask.is_cancellable and ask.follows is None:
             self._old_failures.append(error)
 
+    def outlasted(self) -> None:
+        """The code gets the result of a step or call that is not cancellable."""
+        self._made_good = len(self._old_failures)
+
     def is_old_failure(self, error: BaseException | None) -> bool:
-        return any(each is error for each in self._old_failures)
+        return any(each is error for each in self._old_failures[: self._made_good])
 
     async def pace(self) -> None:
         """Await this before a refusal, so that a loop which catches each one ends, and doesn't block the event loop."""
