@@ -104,7 +104,7 @@ export class PastCheck {
     if (hasOnlyTries) this.#unlistedTries.add(name);
     const isNewUnlessListed = mayBeNew || (hasOnlyTries && stored.firstIndex < this.#wholeListIndex);
     if (name === returnName) {
-      if (this.wouldHoldReturn([], latest)) this.#held.add(name);
+      if (this.wouldHoldReturn([], latest)) this.#held.add(returnName);
     } else if (isNewUnlessListed && this.#unasked.size > 0 && !this.#listed.has(hashOfName(name))) {
       if (!this.#hasNew) this.#passable?.passOver(this.#unasked, latest, 'begins');
       this.#hasNew = true;

@@ -25,4 +25,4 @@ export function widenedWait(
 
 /** True if the wait has ended at its time limit, and code without a limit must not get that outcome. */
 export const needsTimeLimit = ({ state, opening }: StoredStep): boolean =>
-  state === 'timed out' && (opening!.isRequired === true || opening!.widening?.untilMs != null);
+  state === 'timed out' && (opening!.isRequired ? hasTimeLimit(opening!) : opening!.widening?.untilMs != null);

@@ -133,7 +133,9 @@ export const catches: readonly Story[] = [
   },
   {
     name: 'a step is not named for the caught failure of another branch',
-    code: [{ all: [outOfStock, [{ step: 'pack' }, { step: 'weigh' }, { ...shaky, step: 'label' }]], settled: true }],
+    code: [
+      { all: [[{ try: [outOfStock], catch: [] }], [{ step: 'pack' }, { step: 'weigh' }, { ...shaky, step: 'label' }]] },
+    ],
     events: [{ waitingAt: 'label', cancel: true }],
     expect: { state: 'CANCELLED', isUndoIncomplete: false },
   },
