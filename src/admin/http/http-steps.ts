@@ -125,7 +125,7 @@ export class HttpSteps {
     if (stored?.lastIndex === index) this.#told.changed(stored, entry);
   }
 
-  /** A worker is told nothing of a step that has only marks. */
+  /** Undefined for a step that has only marks, since answers leave such steps out. */
   #stored(name: string): StoredStep | undefined {
     const stored = this.#journal.steps.get(name);
     return stored?.state === 'marked' ? undefined : stored;

@@ -9,7 +9,7 @@ import { type Past, Trail, Visit } from '../../model/journal/trail.js';
 import type { PastCheck } from '../../model/past-check.js';
 import { patchPrefix } from '../../model/step-keys.js';
 
-/** `checked.check` is told of each request. `checked.catchUp` has the names that will be stored with `Step.is_catch_up`. */
+/** `checked.check` gets each request. `checked.catchUp` has the names that will be stored with `Step.is_catch_up`. */
 export function followed(
   journal: JournalReader,
   past: Past,

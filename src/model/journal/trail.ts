@@ -87,7 +87,7 @@ export class Trail<V extends Visit = Visit> {
   /** The number of requests at the latest failure, until a later request has its outcome. */
   #asksAtFailure = Number.POSITIVE_INFINITY;
 
-  /** `check` is told of each request. */
+  /** `check` gets each request. */
   constructor(journal: JournalReader, past: Past, check?: PastCheck) {
     this.journal = journal;
     this.#past = past;

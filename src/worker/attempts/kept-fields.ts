@@ -42,7 +42,7 @@ export class KeptFields {
     this.#byTask.set(task, { hash, ofArguments: pairOf(parsed(own.schema), parsed(schema)), bySignal });
   }
 
-  /** Call this when a session ends. The next one is told again. */
+  /** Call this when a session ends. The next session gets the schemas again. */
   clear(): void {
     this.#byTask.clear();
   }

@@ -1,6 +1,6 @@
 /**
  * Gives the requests of a cancelled run their cancel. `ExecutionState.cancel` says when. What *outlasts* the cancel begins and
- * goes on as usual. A step or call of that kind also delays the cancel of the others. A sleep or a wait doesn't, because it may
+ * goes on as usual. A step or call of that kind also delays the cancel of the others. A sleep or a wait doesn't delay it, because it may
  * have lost a race, and never end.
  */
 import { cancelRefuses, isStrict, type OpenWork, outlastsCancel } from '../../../model/flow-rules.js';
