@@ -89,6 +89,7 @@ const details: Readonly<Record<string, Details>> = {
   'GET /replies/{ticket}': () => ({ query: 'waitMs=0' }),
   'POST /runs/{id}/copy/checks': body(copy),
   'POST /runs/{id}/copy/patches': body({ ...copy, name: 'new' }),
+  'POST /runs/{id}/copy/failures': body({ ...copy, error: 'Error: new' }),
   'GET /history': ofApp,
   'GET /events': ofApp,
   'POST /apps/{app}/outbox/rows': ({ position }) => ({ body: { position, rows: [{ key: 'k', run: work }] } }),
