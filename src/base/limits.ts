@@ -174,3 +174,9 @@ export const httpDeliveryTimeoutMs = 25_000;
 
 /** Maximum number of characters in the JSON of an error's fields and causes. */
 export const errorCopyLengthMax = 8_192;
+
+/**
+ * Maximum number of digits of an integer in a value. Converting between an integer and its digits takes more than linear
+ * time, and Python refuses to convert more than 4,300 digits.
+ */
+export const integerDigitsMax = 4_000;
