@@ -1,0 +1,1 @@
+"""Needs requirements-libraries.txt, which test/e2e/python-libraries.long.test.ts installs."""
