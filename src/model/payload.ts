@@ -244,7 +244,7 @@ function decode(
   format: PayloadFormat,
   ifOtherFormat: (error: unknown, body: Uint8Array) => unknown,
 ): unknown {
-  const { body, types } = splitPayload(payload);
+  const { body, types, areOld } = splitPayload(payload);
   if (types === bytesTypes) return Buffer.from(body);
   if (body.length === 0) return undefined;
   let json: unknown;
@@ -256,7 +256,7 @@ function decode(
   } catch (error) {
     return ifOtherFormat(error, body);
   }
-  return types === '' ? json : fromJson(json, types, what, format ?? noClasses, body.length);
+  return types === '' ? json : fromJson(json, types, what, format ?? noClasses, body.length, areOld);
 }
 
 const parseWithTypes = (json: string): unknown => parseExactly(json, true);

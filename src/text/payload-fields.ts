@@ -37,7 +37,7 @@ export function payloadFields<N extends string>(
   form: PayloadForm = name === 'arguments' ? 'opaque' : 'result',
 ): PayloadFields<N> {
   const fields: Record<string, unknown> = {};
-  const { body, types } = partsOfForm(payload, form);
+  const { body, types, areOld } = partsOfForm(payload, form);
   if (types === untypedTypes) return payloadFields(name, body, 'untyped');
   if (isStandIn(body)) {
     // These types are from a detached trailer, which the artifact lacks.
@@ -50,6 +50,7 @@ export function payloadFields<N extends string>(
   fields[name] = json === undefined ? bytesValue(body) : json;
   if (types !== '') fields[`${name}Types`] = rawJson(Buffer.from(types)) ?? types;
   else if (json === undefined && form === 'result') fields[`${name}Types`] = 'bytes';
+  if (areOld) fields[`${name}TypesAreOld`] = true;
   return fields as PayloadFields<N>;
 }
 

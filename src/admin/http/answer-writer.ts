@@ -108,6 +108,7 @@ async function jsonOf(payload: Buffer, { field, form }: PlacedPayload): Promise<
     yield* json;
     yield `,"${field}Types":`;
     yield* typesJson;
+    if (parts.areOld) yield `,"${field}TypesAreOld":true`;
   })();
 }
 

@@ -8,9 +8,15 @@ export const payload: z.ZodType = z
 const typesHelp = (name: string): string =>
   `Which parts of "${name}" stand for values that JSON lacks, such as dates. "bytes" if all of it is bytes. Absent for plain JSON`;
 
-/** The field of the types of the payload `name`, in an answer. */
+/** The fields of the types of the payload `name`, in an answer. */
 export function typesField(name: string): Record<string, z.ZodType> {
-  return { [`${name}Types`]: z.unknown().optional().describe(typesHelp(name)) };
+  return {
+    [`${name}Types`]: z.unknown().optional().describe(typesHelp(name)),
+    [`${name}TypesAreOld`]: z
+      .boolean()
+      .optional()
+      .describe('The value is from before 0.7.0, so another language than its own reads its instants and sets as JSON'),
+  };
 }
 
 /** Adds the field of its types to each of these payloads of an answer. */

@@ -55,7 +55,14 @@ export function changesOf(entry: AuditEntry): FieldChange[] {
 const unset: Fields = { dialect: 'cron', attemptsMax: 0, priority: 0, paused: false };
 
 /** Arguments have no default. One of these fields may be null because another has them. */
-const argumentFields = ['arguments', 'argumentsTypes', 'argumentsBase64', 'argumentsArtifact', 'omitted'];
+const argumentFields = [
+  'arguments',
+  'argumentsTypes',
+  'argumentsTypesAreOld',
+  'argumentsBase64',
+  'argumentsArtifact',
+  'omitted',
+];
 
 const defaults: Fields = {
   ...Object.fromEntries(allSettings.map(({ name, kind, default: value }) => [name, kind === 'flag' ? false : value])),

@@ -15,10 +15,17 @@ const partsMax = { base: 4_000_000, perCharacter: 8 };
 
 /**
  * Changes `json` in place. `length` is that of its text, and `types` are JSON text. Throws INVALID if they don't fit.
- * `what` names the value.
+ * `what` names the value. `areOld` is as in `PayloadParts`.
  */
-export function fromJson(json: unknown, types: string, what: string, classes: Classes, length = 0): unknown {
-  const reader = new Reader(what, classes, partsMax.base + partsMax.perCharacter * length);
+export function fromJson(
+  json: unknown,
+  types: string,
+  what: string,
+  classes: Classes,
+  length = 0,
+  areOld = false,
+): unknown {
+  const reader = new Reader(what, classes, partsMax.base + partsMax.perCharacter * length, areOld);
   try {
     return types === datesTypes ? withDates(json) : reader.read(json, JSON.parse(types));
   } catch (cause) {
@@ -138,6 +145,20 @@ const makers = new Map<unknown, Maker>(
 );
 for (const made of numberArrays) makers.set(made.name, (json) => new made(listOf<number>(json, 'numbers', isNumber)));
 
+const setOf = makers.get('Set')!;
+const pythonInstant = /^(\d{4}-\d\d-\d\dT[\d:.]+)(?:Z|([+-])(\d\d):(\d\d)(?::([\d.]+))?)$/;
+
+/** A `datetime` without a zone is no instant, and stays text. The offset of an old local time may have seconds. */
+function instantOf(json: unknown): unknown {
+  const [, local, sign, hours = 0, minutes = 0, seconds = 0] =
+    (typeof json === 'string' && pythonInstant.exec(json)) || [];
+  if (local === undefined) return json;
+  const offsetMs = 1_000 * (3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds));
+  return new Date(dateOf(`${local}Z`).getTime() + (sign === '-' ? offsetMs : -offsetMs));
+}
+
+const makersForPython = new Map<unknown, Maker>(Object.entries({ datetime: instantOf, set: setOf, frozenset: setOf }));
+
 const membersRemedy =
   "return the values that you need in a plain object, or add your own class to the task's classes. If it has private fields, give it toJSON() and a static fromJSON()";
 
@@ -148,9 +169,11 @@ class Reader {
   readonly path: ValuePath = [];
   readonly #what: string;
   readonly #classes: Classes;
+  readonly #areOld: boolean;
   #partsLeft: number;
 
-  constructor(what: string, classes: Classes, partsLeft: number) {
+  constructor(what: string, classes: Classes, partsLeft: number, areOld: boolean) {
+    this.#areOld = areOld;
     this.#what = what;
     this.#classes = classes;
     this.#partsLeft = partsLeft;
@@ -193,7 +216,7 @@ class Reader {
   }
 
   #named(inner: unknown, name: unknown, details: readonly unknown[]): unknown {
-    const make = makers.get(name);
+    const make = makers.get(name) ?? (this.#areOld ? undefined : makersForPython.get(name));
     if (make !== undefined) return make(inner, details);
     need(typeof name === 'string', 'the name of a type');
     const [label, members] = details;

@@ -16,6 +16,8 @@ export interface PayloadParts {
   readonly body: Uint8Array;
   /** JSON text. Empty without a trailer. */
   readonly types: string;
+  /** The types are from before instants and sets passed between languages, so each language reads only its own. */
+  readonly areOld?: true;
 }
 
 /** A trailer ends with the size of the types in four bytes, and this magic word. */
@@ -23,11 +25,17 @@ const magic = 'type';
 const endBytes = 4 * (4 + magic.length);
 const spelledMagic = spelled(Buffer.from(magic));
 
+/** The names of instants and sets. A trailer that has one begins with `spelledShared`, unless its types are old. */
+const sharedNames = /"(?:Date|dates|Set|datetime|set|frozenset)"/;
+const shared = 'both';
+const spelledShared = spelled(Buffer.from(shared));
+
 /** Returns a new payload. `types` is JSON text, or empty for none. */
 export function joinPayload(body: Uint8Array | string, types: string): Buffer {
   if (types === '') return Buffer.from(body);
-  const plain = Buffer.from(`${types}size${magic}`);
-  plain.writeUInt32BE(plain.length - endBytes / 4, plain.length - endBytes / 4);
+  const start = sharedNames.test(types) ? shared : '';
+  const plain = Buffer.from(`${start}${types}size${magic}`);
+  plain.writeUInt32BE(plain.length - start.length - endBytes / 4, plain.length - endBytes / 4);
   const bodyBytes = Buffer.byteLength(body);
   const payload = Buffer.allocUnsafe(bodyBytes + 4 * plain.length);
   if (typeof body === 'string') payload.write(body);
@@ -36,9 +44,11 @@ export function joinPayload(body: Uint8Array | string, types: string): Buffer {
 }
 
 export function hasTrailer(payload: Uint8Array): boolean {
-  const at = payload.length - spelledMagic.length;
-  if (payload.length < endBytes) return false;
-  for (let i = spelledMagic.length - 1; i >= 0; i--) if (payload[at + i] !== spelledMagic[i]) return false;
+  return payload.length >= endBytes && isBefore(spelledMagic, payload, payload.length);
+}
+
+function isBefore(word: Uint8Array, payload: Uint8Array, end: number): boolean {
+  for (let i = 1; i <= word.length; i++) if (payload[end - i] !== word[word.length - i]) return false;
   return true;
 }
 
@@ -48,9 +58,12 @@ export function splitPayload(given: Uint8Array): PayloadParts {
   if (!hasTrailer(payload)) return { body: payload, types: '' };
   const end = payload.length - endBytes;
   const size = unspelled(payload, end, 4)?.readUInt32BE() ?? 0;
-  const types = size > 0 && 4 * size <= end ? unspelled(payload, end - 4 * size, size) : undefined;
+  const start = end - 4 * size;
+  const types = size > 0 && start >= 0 ? unspelled(payload, start, size)?.toString() : undefined;
   if (types === undefined) return { body: payload, types: '' };
-  return { body: payload.subarray(0, end - 4 * size), types: types.toString() };
+  if (!sharedNames.test(types)) return { body: payload.subarray(0, start), types };
+  if (!isBefore(spelledShared, payload, start)) return { body: payload.subarray(0, start), types, areOld: true };
+  return { body: payload.subarray(0, start - spelledShared.length), types };
 }
 
 /** Returns the body, as users see it in `run.arguments`. See `asShown`. */

@@ -142,6 +142,7 @@ const jobs: EntryKind = {
     'warning',
     'problem',
     'problemReason',
+    'argumentsTypesAreOld',
   ],
   nullable: ['argumentsTypes'],
   readers: {

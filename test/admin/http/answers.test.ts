@@ -330,7 +330,7 @@ for (const [id, { message, sent, json, lacks = [] }] of Object.entries(cases)) {
     );
     const expected = pathsIn(json);
     const unchecked = answerFields.filter(
-      (field) => !/Types$/.test(field) && !expected.includes(field) && !lacks.includes(field.split('.')[0]!),
+      (field) => !/Types(AreOld)?$/.test(field) && !expected.includes(field) && !lacks.includes(field.split('.')[0]!),
     );
     t.same(unchecked, [], 'the case has all described fields');
   });

@@ -400,7 +400,7 @@ t.test('types that do not fit are refused, and reach no prototype', async (t) =>
   t.notOk('polluted' in {});
   deepStrictEqual(
     read(joinPayload('[["1.5"]]', '["tuple",{"*":["set",{"*":"Decimal"}]}]')),
-    [['1.5']],
+    [new Set(['1.5'])],
     "Python's names",
   );
 

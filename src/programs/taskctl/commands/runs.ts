@@ -399,6 +399,7 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     result: shownValue(run.result),
     status: run.encodedStatus && shownValue(run.encodedStatus),
     ...{ argumentsBase64: '', argumentsTypes: '', resultTypes: '', statusTypes: '' },
+    ...{ argumentsTypesAreOld: '', resultTypesAreOld: '', statusTypesAreOld: '' },
     waitReason: '',
     ordered: run.ordered && 'yes',
     uses: run.uses && labelsText(run.uses),
