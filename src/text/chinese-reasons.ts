@@ -27,7 +27,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   undoing: '它的步骤撤销完毕[，撤销正在等待{first}]；只有强制取消才会跳过撤销',
   childrenStop: '已取消的子运行停止',
   mismatch:
-    '代码与其步骤相符的执行器。[代码没有执行到已保存的步骤 {"remove"}，却执行到了 {"step"}。如果该已保存的步骤已永久删除，请把 {"remove"} 加入任务的 removed。如果它改了名，请用 patched 包住改动；对于信号，请同时等待两个名称。如果后者是新增的，请用 patched 包住它，或给它加上 catchUp。回滚之后，可用“taskctl runs catch-up”让旧代码继续（改名的步骤会重复执行）。依赖步骤之外内容的代码也会如此：请把这部分移入步骤][代码把 {"changed"} 用于与已保存的种类不同的步骤，或去掉了使它结束的时限。请恢复保存它的代码，再用 patched 包住改动并使用新名称]',
+    '代码与其步骤相符的执行器。[代码捕获了一个已保存的错误，但此执行器没有它的类 {lackedClass}。如果代码按该类判断，请把它加入任务的 classes；在 Python 中，请在执行器会导入的模块顶层定义它。][代码没有执行到已保存的步骤 {"remove"}，却执行到了 {"step"}。如果该已保存的步骤已永久删除，请把 {"remove"} 加入任务的 removed。如果它改了名，请用 patched 包住改动；对于信号，请同时等待两个名称。如果后者是新增的，请用 patched 包住它，或给它加上 catchUp。回滚之后，可用“taskctl runs catch-up”让旧代码继续（改名的步骤会重复执行）。依赖步骤之外内容的代码也会如此：请把这部分移入步骤][代码把 {"changed"} 用于与已保存的种类不同的步骤，或去掉了使它结束的时限。请恢复保存它的代码，再用 patched 包住改动并使用新名称]',
   steps: '{waits|、}[，以及另外 {more} 项]',
   signal: '信号 {"name"}[，关于 {"about"}][（截至 {time}）]',
   child: '调用 {"name"} 的子运行',

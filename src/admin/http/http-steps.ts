@@ -54,7 +54,9 @@ export interface Checking {
 /** Why a worker suspends a run whose code can't go on. */
 export interface Leaving {
   /** See `LeftOff.step`. */
-  readonly mismatch?: { readonly step: string; readonly missing: string } | undefined;
+  readonly mismatch?:
+    | { readonly step: string; readonly missing: string; readonly lackedClass?: string | undefined }
+    | undefined;
   /** For stored waits: the entries with which the code would open them now. */
   readonly widened?: readonly NamedStep[] | undefined;
 }
@@ -531,7 +533,8 @@ export class HttpSteps {
     if (refused) return { underWay, ...refused };
     if (mismatch !== undefined) {
       const stored = mismatch.step === mismatch.missing ? undefined : this.#stored(mismatch.missing);
-      return { underWay, step: mismatch.step, missing: stored ? nameToRemove(stored) : mismatch.missing };
+      const { step, missing, lackedClass = null } = mismatch;
+      return { underWay, step, missing: stored ? nameToRemove(stored) : missing, lackedClass };
     }
     const widened = asked.flatMap((step) => widenedWait(this.#stored(step.name)!, step) ?? []);
     return underWay.length + widened.length === 0 ? undefined : { underWay, widened };

@@ -237,7 +237,8 @@ function reportBytes(report: Report): number {
   return (
     64 +
     (leftOff
-      ? 4 * (leftOff.underWay?.length ?? 0) + 3 * ((leftOff.step?.length ?? 0) + (leftOff.missing?.length ?? 0))
+      ? 4 * (leftOff.underWay?.length ?? 0) +
+        3 * ((leftOff.step?.length ?? 0) + (leftOff.missing?.length ?? 0) + (leftOff.lackedClass?.length ?? 0))
       : 0) +
     (report.droppedField ? 3 * (report.droppedField.field!.length + (report.droppedField.signal?.length ?? 0)) : 0) +
     (leftOff?.widened?.reduce((bytes, each) => bytes + taskd.WidenedWait.encode(each).len + 4, 0) ?? 0) +

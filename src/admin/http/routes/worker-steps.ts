@@ -875,6 +875,7 @@ export const workerStepRoutes: readonly Route[] = [
       mismatch: namedObject('Mismatch', {
         step: name.describe('What the code wants to begin'),
         missing: name.describe('The stored step that the code has not come to'),
+        lackedClass: name.optional().describe('The class of a stored error that the code has got without it'),
       })
         .optional()
         .describe(

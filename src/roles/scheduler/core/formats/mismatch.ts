@@ -5,6 +5,7 @@ import type { taskd } from '../../../../net/wire/generated/messages.js';
 export interface Mismatch {
   readonly step: string;
   readonly missing: string;
+  readonly lackedClass?: string;
 }
 
 export function mismatchIn(leftOff: taskd.LeftOff.$Properties | null | undefined): Mismatch | undefined {
@@ -12,5 +13,6 @@ export function mismatchIn(leftOff: taskd.LeftOff.$Properties | null | undefined
   return {
     step: leftOff.step.slice(0, stepNameLengthMax),
     missing: leftOff.missing?.slice(0, stepNameLengthMax) ?? '',
+    ...(leftOff.lackedClass && { lackedClass: leftOff.lackedClass.slice(0, stepNameLengthMax) }),
   };
 }

@@ -49,11 +49,12 @@ export const timeHold: Hold = {
     runs.state.get(row) === RunState.RETRY_WAIT ? { code: 'retry', attempt: runs.attempts.get(row) } : { code: 'time' },
 };
 
-export const mismatchReason = ({ step, missing }: Mismatch): OwnReason => ({
+export const mismatchReason = ({ step, missing, lackedClass }: Mismatch): OwnReason => ({
   code: 'mismatch',
   step,
   missing,
   ...(step === missing ? { changed: step } : { remove: missing }),
+  ...(lackedClass && { lackedClass }),
 });
 
 function stepsReason({ waits }: ReadonlyJournal): OwnReason {

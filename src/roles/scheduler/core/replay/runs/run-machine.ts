@@ -162,7 +162,12 @@ export class RunMachine {
     if (leftOff != null) addUnderWay(journals.ensure(row), leftOff.underWay ?? []);
     if (leftOff == null || runs.compensates(row)) return undefined;
     if (rules >= replayRulesCancels) return leftOff;
-    return { ...leftOff, widened: null, ...(rules < replayRulesConversations && { refusedSignal: null }) };
+    return {
+      ...leftOff,
+      widened: null,
+      lackedClass: null,
+      ...(rules < replayRulesConversations && { refusedSignal: null }),
+    };
   }
 
   /**
