@@ -12,8 +12,8 @@ const types = {
 
 /** The types that fields may name, besides other answers. Paths start at src/. */
 const imports = {
-  'base/option-values': ['DateLike'],
   'base/reason': ['Reason'],
+  'base/time-options': ['Time'],
   'client/jobs/app-processors': ['ProcessorStats'],
   'client/jobs/run-conditions': ['LabelConditions'],
   'client/jobs/run-logs': ['RunLogSource'],

@@ -6,7 +6,7 @@ const { load } = require('./load.cjs');
 /** The type of each kind of setting that a policy may have. A choice is the union of its values. */
 const types = {
   count: 'number',
-  duration: 'number',
+  duration: 'D',
   flag: 'boolean',
   text: 'string',
   name: 'string',
@@ -17,7 +17,7 @@ const types = {
   jobs: 'readonly JobReference[]',
   labels: 'Labels',
   costs: 'Costs',
-  rate: 'Rate',
+  rate: 'Rate<D>',
   strategy: 'Strategy',
 };
 
@@ -52,11 +52,11 @@ import type { Costs, JobReference, Labels, Rate, Strategy } from '../setting-cat
 export type SettingName = ${union(allSettings.map(({ name }) => name))};
 
 /** Settings that jobs and single runs share. */
-export interface RunPolicy {
+export interface RunPolicy<D = number> {
 ${settingsOf('RunPolicy').map(property).join('')}}
 
 /** Settings of jobs. A job has at most one of \`cron\`, \`everyMs\`, \`afterEndMs\` and \`after\`. */
-export interface JobPolicy<Time = number> {
+export interface JobPolicy<Time = number, D = number> {
 ${settingsOf('JobPolicy').map(property).join('')}}
 `;
   for (const target of [folder, join('build', 'types', folder)]) {

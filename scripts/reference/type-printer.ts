@@ -62,9 +62,10 @@ export class TypePrinter {
   /** The constraints of task maps and processor names are left out: each page's introduction explains them. */
   typeParameters(parameters: readonly Reflection[] = []): string {
     return angled(
-      parameters.map(({ name, type }) =>
-        type === undefined || /^[TP]$/.test(name) ? name : `${name} extends ${this.#type(type)}`,
-      ),
+      parameters.map(({ name, type, default: usual }) => {
+        if (type !== undefined) return /^[TP]$/.test(name) ? name : `${name} extends ${this.#type(type)}`;
+        return usual?.type === 'intrinsic' && /^(number|string)$/.test(usual.name) ? `${name} = ${usual.name}` : name;
+      }),
     );
   }
 

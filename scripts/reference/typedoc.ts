@@ -24,6 +24,8 @@ export interface Reflection {
   };
   /** For a type parameter, this is its constraint. */
   readonly type?: Type;
+  /** The default of a type parameter. */
+  readonly default?: Type;
   readonly typeParameters?: readonly Reflection[];
   readonly parameters?: readonly Reflection[];
   readonly children?: readonly Reflection[];

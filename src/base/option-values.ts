@@ -4,6 +4,7 @@
  */
 import { invalid } from './errors.js';
 import { shown } from './options.js';
+import { type DateLike, temporalClass, temporalMs } from './time-options.js';
 import { latestMs } from './typed-numbers.js';
 
 /**
@@ -14,11 +15,6 @@ const secondsMin = 1e9;
 const secondsMax = 1e11;
 /** A number of at least this size is after the year 9999 in every zone. It is probably in microseconds. */
 const microsecondsMin = latestMs + 86_400_000;
-
-/** A `Date`, including one from another realm (`node:vm`). */
-export interface DateLike {
-  getTime(): number;
-}
 
 /** Returns `value` if it is a whole number within the limits. Otherwise throws INVALID. */
 export function integerIn(value: unknown, what: string, min: number, max: number): number {
@@ -54,10 +50,11 @@ export function countLimit(value: unknown, what: string): number {
 }
 
 /**
- * Converts a `Date` or a number of milliseconds to milliseconds since 1970. Throws INVALID for any other type, for an
+ * Converts a `Time` to milliseconds since 1970. Throws INVALID for any other type, for an
  * invalid or negative time, and for a number that is probably not in milliseconds.
  */
 export function instantMs(value: unknown, what: string): number {
+  if (temporalClass(value) !== undefined) return temporalMs(value, what);
   const isDate = typeof value === 'object' && value !== null && typeof (value as DateLike).getTime === 'function';
   const ms = isDate ? (value as DateLike).getTime() : value;
   if (typeof ms !== 'number' || !Number.isFinite(ms) || ms < 0) {

@@ -8,6 +8,7 @@ import { editDistance } from './edit-distance.js';
 import { invalid } from './errors.js';
 import { isPlain } from './objects.js';
 import { withoutTokens } from './secrets.js';
+import { type InMs, inMs } from './time-options.js';
 
 /** A table of all options of `O`. The compiler rejects an incomplete table. */
 export type OptionNames<O> = { readonly [K in keyof Required<O>]: true };
@@ -15,14 +16,14 @@ export type OptionNames<O> = { readonly [K in keyof Required<O>]: true };
 /**
  * Throws INVALID if the argument `given` isn't an object, or if it has an unknown option. The argument `what` is the
  * prefix of the error message, for example `runs.submit`. `remedies` has advice for common wrong names, for example
- * `{ id: 'write ids: [id]' }`.
+ * `{ id: 'write ids: [id]' }`. Returns the options with their durations as numbers.
  */
-export function checkOptions(
-  given: unknown,
+export function checkOptions<O>(
+  given: O,
   what: string,
   names: Readonly<Record<string, true>>,
   remedies: Readonly<Record<string, string>> = {},
-): void {
+): InMs<O> {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     const some = Object.keys(names).slice(0, 3).join(', ');
     throw invalid(`${what} is ${shown(given)}: give an object with options such as ${some}`);
@@ -30,6 +31,7 @@ export function checkOptions(
   for (const name in given) {
     if (names[name] !== true) throw invalid(`${what}: there is no option ${name}${hint(name, names, remedies)}`);
   }
+  return inMs(given);
 }
 
 /**

@@ -4,9 +4,9 @@ import { shown } from './options.js';
 import { dayMs } from './typed-numbers.js';
 
 /** The settings that were set for a topic. An absent setting has its default. */
-export interface TopicConfig {
+export interface TopicConfig<D = number> {
   /** Delete a segment when its newest record is older than this: 1 s to 100 years, or 0 for never. Default: 7 days. */
-  readonly retentionMs?: number;
+  readonly retentionMs?: D;
   /**
    * Delete a partition's oldest segment if the later segments hold at least this many bytes (1 MiB or more). 0, the
    * default: no limit.
@@ -17,12 +17,12 @@ export interface TopicConfig {
    * once the records are on disk. Above 0, it answers without waiting for the sync, so a power loss can lose the newest
    * records. At most 60,000. Replicated brokers always use 0, and refuse requests to set a higher value.
    */
-  readonly flushIntervalMs?: number;
+  readonly flushIntervalMs?: D;
   /**
    * The delay before each retry of a record that a consumer has failed to process. There is one retry per delay.
    * Give 1 to 32 delays of 1 ms to 1 year. Default: 1 s, 10 s, 1 min, 10 min.
    */
-  readonly retryDelaysMs?: readonly number[];
+  readonly retryDelaysMs?: readonly D[];
 }
 
 /** A topic's effective settings: each has the value that was set, or else its default. */

@@ -1,5 +1,6 @@
 import type { TaskdError } from '../base/errors.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
+import type { Duration } from '../base/time-options.js';
 import { AskOrder } from '../discovery/ask-order.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { ClusterDialer } from '../discovery/cluster-dialer.js';
@@ -50,7 +51,7 @@ export interface ClientOptions {
    * servers, connecting, storing, and the scheduler's confirmation. The client retries within this limit, for example
    * while the server restarts or its disk is full. Progress in uploading large arguments renews it. Default 2 minutes.
    */
-  readonly deliveryTimeoutMs?: number;
+  readonly deliveryTimeoutMs?: Duration;
   /**
    * Absolute path of a file in which the client keeps the addresses of brokers and schedulers. The file lets the client
    * start even if no name server is reachable. Each process needs its own file. Default: no file.

@@ -3,6 +3,7 @@ import { Retry as ErrorRetry, invalid } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { isBytes, shown } from '../base/options.js';
 import { shareClass } from '../base/package-copies.js';
+import { inMs } from '../base/time-options.js';
 import type { ProducerOptions } from '../link/producer/producer-options.js';
 import { Schedulers } from '../link/schedulers.js';
 import type {
@@ -286,13 +287,14 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   constructor(options: ClientOptions = {}, network: ClientNetwork = connect(options)) {
     this.#network = network;
     this.pageSizeMax = network.pageSizeMax;
-    const schedulers = new Schedulers(network, options.deliveryTimeoutMs);
+    const { deliveryTimeoutMs } = inMs(options);
+    const schedulers = new Schedulers(network, deliveryTimeoutMs);
     this.#schedulers = schedulers;
     const log = new ShardLog(network.sender, schedulers, options.clientId ?? 'library');
     this.shardLog = log;
 
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
-    this.payloads = new LargePayloads(new Transfers(network.artifacts, options.deliveryTimeoutMs));
+    this.payloads = new LargePayloads(new Transfers(network.artifacts, deliveryTimeoutMs));
     this.#codec = options.codec;
     const decoding = { codec: options.codec, classes: new KnownClasses() };
     const controls = new Controls(network.clock, schedulers);

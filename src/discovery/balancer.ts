@@ -1,14 +1,15 @@
 import { invalid } from '../base/errors.js';
 import { checkOptions, shown } from '../base/options.js';
 import { shareClass } from '../base/package-copies.js';
+import type { Duration } from '../base/time-options.js';
 import type { Clock } from '../runtime/clock.js';
 import { type OutlierOptions, Outliers, outlierDefaults } from './outliers.js';
 import { type Candidate, isEnabled, type Picker, type PickOutcome } from './picker.js';
 
 /** How the weight of a new candidate rises to its full value. */
-export interface SlowStartOptions {
+export interface SlowStartOptions<D = number> {
   /** Time after which a new candidate reaches its full weight. 0 turns slow start off. Default 30,000. */
-  readonly windowMs: number;
+  readonly windowMs: D;
   /** With 1, the weight rises linearly. With a higher value, it rises faster at first. Default 1. */
   readonly aggression: number;
   /** Lower bound for a new candidate's weight, as a fraction of its full weight. Default 0.1. */
@@ -18,9 +19,9 @@ export interface SlowStartOptions {
 /** Says how a balancer treats new candidates and failing ones. */
 export interface BalancerOptions {
   /** Gives a new candidate little load at first, so that it can warm up. Omitted fields have their defaults. */
-  readonly slowStart?: Partial<SlowStartOptions>;
+  readonly slowStart?: Partial<SlowStartOptions<Duration>>;
   /** Takes a candidate whose calls keep failing out of use for a while. Omitted fields have their defaults. */
-  readonly outliers?: Partial<OutlierOptions>;
+  readonly outliers?: Partial<OutlierOptions<Duration>>;
   /**
    * If the fraction of healthy candidates falls below this threshold, the balancer *panics*: it also tries unhealthy
    * candidates, and keeps using those that answer. Default 0.5; 0 turns this off.
@@ -330,17 +331,18 @@ shareClass('Balancer', Balancer);
  * Fills in defaults for omitted options. Throws INVALID for an unknown option, and for a value that is not a number.
  */
 function withDefaults<O extends { readonly [K in keyof O]: number }>(
-  given: { readonly [K in keyof O]?: O[K] | undefined } = {},
+  given: { readonly [K in keyof O]?: Duration | undefined } = {},
   what: string,
   defaults: O,
 ): O {
-  checkOptions(given, what, Object.fromEntries(Object.keys(defaults).map((name) => [name, true as const])));
+  const names = Object.fromEntries(Object.keys(defaults).map((name) => [name, true as const]));
+  const checked: Record<string, unknown> = checkOptions(given, what, names);
   const options = { ...defaults };
   for (const name of Object.keys(defaults) as (keyof O & string)[]) {
-    const value = given[name];
+    const value = checked[name];
     if (value === undefined) continue;
     if (typeof value !== 'number' || Number.isNaN(value)) throw invalid(`${name} is ${shown(value)}: give a number`);
-    options[name] = value;
+    options[name] = value as O[keyof O & string];
   }
   return options;
 }

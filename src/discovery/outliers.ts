@@ -1,14 +1,14 @@
 /** Says when a candidate whose calls fail is taken out of load balancing, and for how long. */
-export interface OutlierOptions {
+export interface OutlierOptions<D = number> {
   /**
    * A candidate is ejected (taken out of load balancing) after this many failed calls in a row. 0 turns ejection off.
    * Default 5.
    */
   readonly errorsInRow: number;
   /** Length of the first ejection in milliseconds. The n-th ejection is n times as long. Default 30,000. */
-  readonly ejectionMs: number;
+  readonly ejectionMs: D;
   /** Maximum length of an ejection in milliseconds. Default 300,000. */
-  readonly ejectionMsMax: number;
+  readonly ejectionMsMax: D;
   /**
    * Soft limit on the fraction of candidates ejected at once. The limit is never less than one candidate. Once the
    * limit is reached, another candidate is ejected only after 4 × `errorsInRow` consecutive failures. Default 0.1.

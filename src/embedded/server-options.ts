@@ -5,11 +5,12 @@
 
 import { invalid } from '../base/errors.js';
 import { checkOptions, shown } from '../base/options.js';
+import { type Duration, durationInMs } from '../base/time-options.js';
 
 /**
  * The options of `startServer`. Only `data` is required. Most are flags of `taskd standalone`, with the same defaults:
  * `minFree` is `--min-free`. A size is a number of bytes, or a text such as `'2GiB'`. A time is a number of milliseconds,
- * or a text such as `'30d'`.
+ * a `Temporal.Duration`, or a text such as `'30d'`.
  */
 export interface ServerOptions {
   /**
@@ -38,13 +39,13 @@ export interface ServerOptions {
   /** Whether ended runs are copied to the history. */
   readonly history?: boolean | undefined;
   /** How long ended runs stay in the history. */
-  readonly historyTime?: number | string | undefined;
+  readonly historyTime?: Duration | string | undefined;
   /** The maximum size of each app's history. */
   readonly historySize?: number | string | undefined;
   /** The maximum size of the steps, attempts and large values in each app's history. */
   readonly historyDetailSize?: number | string | undefined;
   /** How long an artifact stays after its last use, if no job or run refers to it. */
-  readonly artifactTime?: number | string | undefined;
+  readonly artifactTime?: Duration | string | undefined;
   /** The maximum size of each app's artifacts. A text can name exceptions: `'10GiB,video=500GiB'`. */
   readonly artifactQuota?: number | string | undefined;
   /** Whether a missing topic is created when a client uses it. */
@@ -144,11 +145,11 @@ export function flagsOf(options: ServerOptions): Record<string, string> {
   const remedies = each(standaloneOnly, 'for this setting, run "taskd standalone", which opens the same data folder');
   checkOptions(options, 'the argument of startServer', names, remedies);
   const flags: Record<string, string> = {};
-  for (const [name, { wanted, textOf }] of Object.entries(kinds)) {
+  for (const [name, kind] of Object.entries(kinds)) {
     const value = options[name as keyof typeof kinds];
     if (value === undefined) continue;
-    const flag = textOf(value);
-    if (flag === undefined) throw invalid(`${name} is ${shown(value)}: give ${wanted}`);
+    const flag = kind.textOf(kind === time ? durationInMs(value, name) : value);
+    if (flag === undefined) throw invalid(`${name} is ${shown(value)}: give ${kind.wanted}`);
     flags[name] = flag;
   }
   return flags;

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { checkInteger, integerIn } from '../base/option-values.js';
 import { checkOptions } from '../base/options.js';
+import { type Duration, durationInMs } from '../base/time-options.js';
 import { aheadMsMax } from '../model/job-definition.js';
 import { flagsOf, type ServerOptions } from './server-options.js';
 import { ServerThread } from './server-thread.js';
@@ -24,7 +25,7 @@ export interface TestServer {
    *
    * `Date.now()` in your process doesn't move.
    */
-  advance(ms: number): Promise<void>;
+  advance(duration: Duration): Promise<void>;
   /** Stops the server, and removes its folder. Stop workers and clients first. The process's exit removes it too. */
   close(): Promise<void>;
 }
@@ -82,7 +83,8 @@ export async function startTestServer(
   });
   return {
     servers: [address],
-    async advance(ms) {
+    async advance(duration) {
+      const ms = durationInMs(duration, 'the time of advance');
       await thread.ask({ kind: 'advance', ms: integerIn(ms, 'the time of advance, in milliseconds,', 0, aheadMsMax) });
     },
     close: () => thread.close().finally(remove),

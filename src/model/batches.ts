@@ -2,6 +2,7 @@
 import { invalid } from '../base/errors.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
+import type { Duration, InMs } from '../base/time-options.js';
 import { checkedUses, usesIn } from './budgets.js';
 import type { Costs } from './setting-catalogue.js';
 
@@ -13,7 +14,7 @@ export interface BatchSettings {
    * How long the first run of a batch waits at its worker for more runs: 0 to 600,000. A batch starts sooner if the
    * `startWithinMs` of one of its runs is about to end. The wait doesn't count toward a run's `timeoutMs`.
    */
-  readonly waitMs: number;
+  readonly waitMs: Duration;
   /**
    * What each call costs, by the name of the budget, such as `{ connections: 1 }`. A batch pays when it is full or its
    * wait is over. Until it is paid, it takes no slot, its runs have not started, and it can take more runs. A budget
@@ -34,9 +35,8 @@ export const stepsInBatch =
 const names: OptionNames<BatchSettings> = { size: true, waitMs: true, uses: true };
 
 /** Returns a copy of the option `batch` of `owner`. Throws INVALID if it is wrong. @internal */
-export function checkBatch(given: unknown, owner: string): BatchSettings {
-  checkOptions(given, `${owner}: batch`, names);
-  const { size, waitMs, uses } = given as Partial<BatchSettings>;
+export function checkBatch(given: unknown, owner: string): InMs<BatchSettings> {
+  const { size, waitMs, uses } = checkOptions(given as Partial<BatchSettings>, `${owner}: batch`, names);
   if (size === undefined || waitMs === undefined) {
     throw invalid(`${owner}: batch needs both size and waitMs, as in { size: 100, waitMs: 50 }`);
   }

@@ -4,6 +4,7 @@ import { invalid } from '../base/errors.js';
 import { hasFields } from '../base/objects.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, shown } from '../base/options.js';
+import type { Duration, InMs } from '../base/time-options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { costMax, usesProblem } from './budget-rules.js';
 import { type VersionCheck, versionFields } from './expected-version.js';
@@ -15,7 +16,7 @@ import type { Costs } from './setting-catalogue.js';
 export type { BudgetLimits } from './generated/answers/budgets.js';
 
 /** What `budgets.put` sets: the limits of a budget, or with `for`, those of one of its values. */
-export interface BudgetOptions extends BudgetLimits, VersionCheck {
+export interface BudgetOptions extends BudgetLimits<Duration>, VersionCheck {
   /**
    * The name of a label, such as 'tenant'. Each value of that label then has the limits to itself, and each run that uses
    * the budget must have the label. It can't change while the budget is in use, or while values have limits of their own.
@@ -30,9 +31,15 @@ export interface BudgetOptions extends BudgetLimits, VersionCheck {
 
 /** Throws INVALID. @internal */
 export function checkedBudgetPut(
-  options: BudgetOptions,
+  given: BudgetOptions,
 ): Pick<taskd.BudgetPut.$Properties, 'limits' | 'value' | 'expectedVersion'> {
-  checkOptions(options, 'the budget', { rate: true, concurrency: true, per: true, for: true, expectedVersion: true });
+  const options = checkOptions(given, 'the budget', {
+    rate: true,
+    concurrency: true,
+    per: true,
+    for: true,
+    expectedVersion: true,
+  });
   const { per, rate, concurrency } = options;
   const value = checkedFor(options);
   if (per !== undefined && (typeof per !== 'string' || per === '')) {
@@ -65,7 +72,7 @@ export function checkedFor(options: Pick<BudgetOptions, 'for'>): string | undefi
   );
 }
 
-function checkedLimits({ rate, concurrency, per }: BudgetOptions): taskd.BudgetLimits.$Properties {
+function checkedLimits({ rate, concurrency, per }: InMs<BudgetOptions>): taskd.BudgetLimits.$Properties {
   checkInteger(concurrency, 'concurrency', 1, costMax);
   if (rate !== undefined) {
     checkOptions(rate, 'rate', { count: true, perMs: true }, { max: 'did you mean count?' });

@@ -1,6 +1,7 @@
 import { invalid } from '../base/errors.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
+import type { Duration } from '../base/time-options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { checkedText } from './policy.js';
 import { debounceMsMax, debounceProblem } from './policy-rules.js';
@@ -13,12 +14,12 @@ export interface Debounce {
    * The run is due when the key has had no submission for this long; at most 366 days. With 0 it is due at once, and
    * takes further submissions until a worker gets it.
    */
-  readonly delayMs: number;
+  readonly delayMs: Duration;
   /**
    * The run is due at the latest this long after its first submission, whose value counts. At least `delayMs`. Default:
    * no limit, so a key that is never quiet never runs.
    */
-  readonly maxDelayMs?: number | undefined;
+  readonly maxDelayMs?: Duration | undefined;
 }
 
 const names: OptionNames<Debounce> = { key: true, delayMs: true, maxDelayMs: true };
@@ -26,8 +27,7 @@ const remedies = { id: 'did you mean key?', ttl: 'did you mean delayMs?', maxWai
 
 /** Adds `debounce` to the record. Throws INVALID, also if it contradicts the record's other settings. @internal */
 export function addDebounce(record: taskd.RunSubmit.$Properties, debounce: Debounce): void {
-  checkOptions(debounce, 'debounce', names, remedies);
-  const { key, delayMs, maxDelayMs } = debounce;
+  const { key, delayMs, maxDelayMs } = checkOptions(debounce, 'debounce', names, remedies);
   checkedText(key, 'debounce.key');
   if (delayMs === undefined) throw invalid('debounce.delayMs is missing: give how long the key must be quiet');
   checkInteger(delayMs, 'debounce.delayMs', 0, debounceMsMax);

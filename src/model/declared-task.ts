@@ -5,8 +5,8 @@
 
 import { invalid, isTaskdError, TaskdError } from '../base/errors.js';
 import { isRecord } from '../base/objects.js';
-import type { DateLike } from '../base/option-values.js';
 import { checkOptions, isBytes, type OptionNames, shown } from '../base/options.js';
+import type { Duration, Time } from '../base/time-options.js';
 import { withCompleted } from './completed-payload.js';
 import type { Debounce } from './debounce.js';
 import type { JobAbout } from './job-about.js';
@@ -70,15 +70,15 @@ export interface TaskReferences {
  * They also hold for a run that began by name, except `debounce`, `overlap` and `delayMs`.
  */
 export interface TaskSettings<O = unknown, A = O>
-  extends Omit<RunPolicy, 'key' | 'labels' | 'uses' | 'summary'>,
+  extends Omit<RunPolicy<Duration>, 'key' | 'labels' | 'uses' | 'summary'>,
     TaskReferences,
     Pick<Submission, 'priority' | 'delayMs' | 'idempotencyMs'>,
-    Omit<JobPolicy<number | DateLike>, 'overlap' | 'set' | 'after'>,
+    Omit<JobPolicy<Time, Duration>, 'overlap' | 'set' | 'after'>,
     JobAbout {
   /** The attempts and delays of each run that doesn't set its own. */
   readonly retry?: Retry;
   /** The time limit for one attempt, of each run that has none of its own. Default: no limit. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /**
    * The key of each run. Keys belong to the app, so tasks with the same key share its order and its limits.
    *

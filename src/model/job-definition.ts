@@ -7,8 +7,9 @@ import { BoundedMap } from '../base/bounded-map.js';
 import { formatDigest, parseDigest } from '../base/digest.js';
 import { invalid } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
-import { checkBoolean, checkInteger, type DateLike, dueInstantMs } from '../base/option-values.js';
+import { checkBoolean, checkInteger, dueInstantMs } from '../base/option-values.js';
 import { checkOptions, isBytes, type OptionNames, shown } from '../base/options.js';
+import type { Duration, InMs, Time } from '../base/time-options.js';
 import { dayMs } from '../base/typed-numbers.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { Clock } from '../runtime/clock.js';
@@ -53,11 +54,11 @@ export interface Retry {
    * Delays before successive retries, in milliseconds, each at most 7 days. The last delay is reused for any remaining
    * retries. By default, the delays grow from 1 s to 4 h.
    */
-  readonly delaysMs?: readonly number[];
+  readonly delaysMs?: readonly Duration[];
 }
 
 /** Options that jobs and single runs share. */
-export interface Work extends RunPolicy {
+export interface Work extends RunPolicy<Duration> {
   /** Name of the processor, as the workers register it. */
   readonly processor: string;
   /** Bytes are passed unchanged, anything else as JSON. At most 64 MiB. Above 64 KiB, stored as an artifact. */
@@ -67,7 +68,7 @@ export interface Work extends RunPolicy {
   /** How often a failed run is tried, and the delays between its attempts. */
   readonly retry?: Retry;
   /** Time limit for one attempt, counted from its start; at most 7 days. Default: no limit. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /** 0 to 9; higher priorities start first, except that every 16th start takes the oldest run. Default 0. */
   readonly priority?: number;
 }
@@ -76,7 +77,7 @@ export interface Work extends RunPolicy {
 export type Dialect = 'cron' | 'quartz' | 'spring';
 
 /** The settings of a job, for `jobs.put`. */
-export interface JobDefinition extends Work, JobAbout, JobPolicy<number | DateLike> {
+export interface JobDefinition extends Work, JobAbout, JobPolicy<Time, Duration> {
   /** A cron expression of 5 or 6 fields. A job without any schedule runs only when `jobs.run` is called. */
   readonly cron?: string;
   /** Syntax of `cron`. Default 'cron'. Required for a new expression that Spring would read differently. */
@@ -98,9 +99,9 @@ export interface Submission extends Work {
    * Earliest start: milliseconds since 1970, or a Date. Give this or `delayMs`, not both. Either may be at most 3,660
    * days ahead. Default: now.
    */
-  readonly runAtMs?: number | DateLike;
+  readonly runAtMs?: Time;
   /** Delay in milliseconds, counted from the moment when the submission is on disk. */
-  readonly delayMs?: number;
+  readonly delayMs?: Duration;
   /**
    * The parent span for the run's tracing spans, as a W3C `traceparent` header value. Default: the active OpenTelemetry
    * span, if there is one.
@@ -115,7 +116,7 @@ export interface Submission extends Work {
    * How long `idempotencyKey` stays reserved, counted from the submission. The key is always reserved at least until
    * the run has ended. At most 366 days. Default: 24 hours.
    */
-  readonly idempotencyMs?: number;
+  readonly idempotencyMs?: Duration;
   /**
    * Merges the submissions with one key into one run, which starts when the key has been quiet. Until a worker gets the
    * run, a submission replaces its arguments and returns its id; the last one that is stored wins. If it has labels,
@@ -255,9 +256,9 @@ export function checkNewProcessor(name: string): void {
 }
 
 /** Throws INVALID for invalid settings. Returns null if there are none. @internal */
-export function checkRetry(retry: Retry | undefined, name = 'retry'): taskd.RetryPolicy.$Properties | null {
-  if (retry === undefined) return null;
-  checkOptions(retry, name, retryNames, { attempts: 'did you mean attemptsMax?' });
+export function checkRetry(given: Retry | undefined, name = 'retry'): taskd.RetryPolicy.$Properties | null {
+  if (given === undefined) return null;
+  const retry = checkOptions(given, name, retryNames, { attempts: 'did you mean attemptsMax?' });
   checkInteger(retry.attemptsMax, `${name}.attemptsMax`, 1, attemptsMax);
   const delaysMs = retry.delaysMs ?? [];
   if (!Array.isArray(delaysMs)) {
@@ -304,7 +305,7 @@ const none: never[] = [];
 const noOrigins: Origins = { inherited: 0, explicit: 0 };
 const noRetry: taskd.RetryPolicy.$Properties = { attemptsMax: 0, delaysMs: none };
 
-function workFields(work: Work, format: PayloadFormat): WorkFields {
+function workFields(work: InMs<Work>, format: PayloadFormat): WorkFields {
   checkInteger(work.timeoutMs, 'timeoutMs', 0, timeoutMsMax);
   checkInteger(work.priority, 'priority', 0, priorityMax);
   return {
@@ -338,11 +339,11 @@ export function withFormat1(job: JobDefinition): JobDefinition {
 export function jobPut(
   appId: number,
   name: string,
-  job: JobDefinition,
+  definition: JobDefinition,
   codec?: PayloadCodec,
 ): taskd.JobPut.$Properties {
   checkName(name, 'the job');
-  checkOptions(job, 'a job', jobNames, jobRemedies);
+  const job = checkOptions(definition, 'a job', jobNames, jobRemedies);
   checkName(job.processor, 'the processor');
   checkInteger(job.expectedVersion, 'expectedVersion', 0, Number.MAX_SAFE_INTEGER);
   checkBoolean(job.paused, 'paused');
@@ -382,12 +383,12 @@ export function jobPut(
  */
 export function runSubmit(
   appId: number,
-  submission: Submission,
+  options: Submission,
   clock?: Clock,
   format?: PayloadFormat,
   items?: number,
 ): taskd.RunSubmit.$Properties {
-  checkOptions(submission, 'a submission', submissionNames, submissionRemedies);
+  const submission = checkOptions(options, 'a submission', submissionNames, submissionRemedies);
   checkNewProcessor(submission.processor);
   const { delayMs } = submission;
   const runAtMs = submission.runAtMs === undefined ? undefined : Math.ceil(dueInstantMs(submission.runAtMs, 'runAtMs'));

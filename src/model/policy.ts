@@ -3,6 +3,7 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { checkBoolean, checkInteger, instantMs, jobEndMs } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
+import type { Duration } from '../base/time-options.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { checkedUses, usesIn } from './budgets.js';
 import { type VersionCheck, versionFields, versionNames } from './expected-version.js';
@@ -204,11 +205,11 @@ export function policyOf(job: RunPolicy & JobPolicy): RunPolicy & JobPolicy {
 }
 
 /** Limits for all runs of an app. */
-export type AppLimits = Pick<RunPolicy, 'concurrency' | 'rate'>;
+export type AppLimits<D = number> = Pick<RunPolicy<D>, 'concurrency' | 'rate'>;
 
 /** @internal */
-export function limitFields(limits: AppLimits & VersionCheck): taskd.AppLimits.$Properties {
-  checkOptions(limits, 'the limits', { ...namesOf<AppLimits>(limitSettings), ...versionNames });
+export function limitFields(given: AppLimits<Duration> & VersionCheck): taskd.AppLimits.$Properties {
+  const limits = checkOptions(given, 'the limits', { ...namesOf<AppLimits>(limitSettings), ...versionNames });
   return { ...encoded(limits, limitSettings), ...versionFields(limits) };
 }
 

@@ -22,11 +22,11 @@ import { dayMs, latestMs } from '../base/typed-numbers.js';
 import type { SettingName } from './generated/settings.js';
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
-export interface Rate {
+export interface Rate<D = number> {
   /** Maximum number of starts in one window. For a budget, the maximum sum of their costs. */
   readonly count: number;
   /** The length of the sliding window, in milliseconds. */
-  readonly perMs: number;
+  readonly perMs: D;
 }
 
 /**

@@ -2,6 +2,8 @@
  * Gives `LeaseCore` the terms on which a lease waits for its batch. When a batch is due, lets it pay if it has `uses`, and
  * wakes the driver.
  */
+
+import type { InMs } from '../base/time-options.js';
 import type { BatchSettings } from '../model/batches.js';
 import { checkedUses } from '../model/budgets.js';
 import type { taskd } from '../net/wire/generated/messages.js';
@@ -25,7 +27,7 @@ const testQuietMs = 100;
 
 export class Batching {
   readonly #clock: Clock;
-  readonly #settings: ReadonlyMap<string, BatchSettings>;
+  readonly #settings: ReadonlyMap<string, InMs<BatchSettings>>;
   readonly #wake: () => void;
   /** What a call costs, for each processor that pays. */
   readonly #costs = new Map<string, PayingStep>();
@@ -35,7 +37,7 @@ export class Batching {
 
   constructor(
     clock: Clock,
-    settings: ReadonlyMap<string, BatchSettings>,
+    settings: ReadonlyMap<string, InMs<BatchSettings>>,
     channel: BatchPayers['channel'],
     wake: () => void,
   ) {

@@ -11,6 +11,7 @@
  */
 
 import { ErrorCode, errorCodeName, isTaskdError, mayRepeat } from '../base/errors.js';
+import type { InMs } from '../base/time-options.js';
 import { isTokenRefused, isUnverifiedServer } from '../base/unverified.js';
 import { confirmMarks } from '../link/log-mark.js';
 import { appFields } from '../link/schedulers.js';
@@ -66,7 +67,7 @@ export interface WorkerProfile {
   /** The slot limit of each entry in `processors`, or 0 if only the worker-wide `slots` limit applies. */
   readonly processorSlots: readonly number[];
   /** The batch processors among `processors`. Each must join its runs with `batched` of processors/batch-call.ts. */
-  readonly batches?: ReadonlyMap<string, BatchSettings>;
+  readonly batches?: ReadonlyMap<string, InMs<BatchSettings>>;
   /** See `AttachRequest.tasks`. */
   readonly declarations?: readonly taskd.TaskDeclaration.$Properties[];
   /** See `AttachRequest.job_set`. */

@@ -210,8 +210,8 @@ export function task<
   WorkerTask<A, R, O, S, undefined, InstancesOf<C>>
 >;
 export function task(options: Pick<TaskOptions, 'app' | 'name' | 'classes'>): DeclaredTask {
-  checkOptions(options, typeof options?.name === 'string' ? `task "${options.name}"` : 'a task', taskNames, remedies);
-  const { app, name, classes, ...rest } = options;
+  const what = typeof options?.name === 'string' ? `task "${options.name}"` : 'a task';
+  const { app, name, classes, ...rest } = checkOptions(options, what, taskNames, remedies);
   checkName(name, 'the name of a task');
   const given = Object.entries(rest).filter(([, value]) => value !== undefined);
   const processor = Object.fromEntries(given.filter(([option]) => option in processorNames));

@@ -3,6 +3,7 @@ import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
+import { type Duration, inMs } from '../base/time-options.js';
 import { serveReadiness } from '../runtime/node/readiness-server.js';
 import { onStopSignals } from '../runtime/node/stop-signals.js';
 import type { WorkerDriver } from './worker-driver.js';
@@ -13,7 +14,7 @@ export interface WorkerRunOptions {
    * This long after the first signal, the attempts that still run are aborted and handed back. Choose at least 3 s less
    * than the time after which the process is killed. Default: 25,000, which fits the 30 s of Kubernetes.
    */
-  readonly drainTimeoutMs?: number | undefined;
+  readonly drainTimeoutMs?: Duration | undefined;
   /** On this port, `GET /readyz` answers 200 while `isConnected` is true, and otherwise 503. Default: no port. */
   readonly readinessPort?: number | undefined;
   /** The address on which `readinessPort` is opened. Default: all addresses, because probes come from outside. */
@@ -32,7 +33,7 @@ export async function runUntilStopped(driver: WorkerDriver, logger: Logger, opti
   const isIdle = (): boolean => driver.state === 'idle';
   if (!isIdle())
     throw invalid('a worker can be started only once, and run() starts it: remove start(), or create a new worker');
-  const { drainTimeoutMs = 25_000 } = options;
+  const { drainTimeoutMs = 25_000 } = inMs(options);
   let signals = 0;
   const removeHandlers = onStopSignals((signal) => {
     const isFirst = ++signals === 1;
@@ -54,8 +55,11 @@ export async function runUntilStopped(driver: WorkerDriver, logger: Logger, opti
 }
 
 function check(options: WorkerRunOptions): void {
-  checkOptions(options, 'worker.run', names, { timeoutMs: 'did you mean drainTimeoutMs?' });
-  const { drainTimeoutMs, readinessPort, readinessHost: host } = options;
+  const {
+    drainTimeoutMs,
+    readinessPort,
+    readinessHost: host,
+  } = checkOptions(options, 'worker.run', names, { timeoutMs: 'did you mean drainTimeoutMs?' });
   checkInteger(drainTimeoutMs, 'drainTimeoutMs', 0, Number.MAX_SAFE_INTEGER);
   checkInteger(readinessPort, 'readinessPort', 1, 65_535);
   if (host !== undefined && (typeof host !== 'string' || host === '')) {

@@ -3,6 +3,7 @@ import type { Logger } from '../base/logger.js';
 import { checkBoolean, checkInteger } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import { shareClass } from '../base/package-copies.js';
+import { type Duration, inMs } from '../base/time-options.js';
 import { type AnyLogger, runtimeOf } from '../client/logger-option.js';
 import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
@@ -122,7 +123,7 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> exten
    * If no scheduler has answered for this long, the worker aborts the `AbortSignal` of each running attempt, because
    * the runs may have moved to other workers. At least 3,000. Default: no limit, so attempts survive a server outage.
    */
-  readonly offlineMs?: number;
+  readonly offlineMs?: Duration;
   /** A name that identifies the worker, even after a restart. Default: a random name. */
   readonly workerId?: string;
   /** This worker's tags, at most 32. A run that has `tags` goes only to workers that have all of those tags. */
@@ -169,7 +170,7 @@ export interface DrainOptions {
    * After this long, the attempts that still run are aborted and handed back, as by `stop`. Choose at least 3 s less than
    * the time after which the process is killed. Default: no limit.
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /**
    * For a call from a processor, or from one of its timers or listeners: whether the promise waits for that processor's
    * run too. Use true if the process exits next. Use false if the processor waits for the promise, or neither would end.
@@ -248,7 +249,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     const slots = options.slots ?? slotsDefault;
     const prefetch = prefetchFor(slots, options.prefetch);
     this.#sizes = { prefetch: options.prefetch, weight: options.weight };
-    const { offlineMs } = options;
+    const { offlineMs } = inMs(options);
     if (offlineMs !== undefined && !(Number.isSafeInteger(offlineMs) && offlineMs >= offlineMsMin)) {
       throw invalid(`offlineMs is ${shown(offlineMs)}: give a whole number of at least ${offlineMsMin}`);
     }
@@ -343,13 +344,13 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     try {
       // As a listener of a signal, this method gets the signal's name.
       if (!(typeof options === 'string' && /^SIG/.test(options))) checkOptions(options, 'worker.drain', drainOptions);
-      checkInteger(options.timeoutMs, 'timeoutMs', 0, Number.MAX_SAFE_INTEGER);
+      checkInteger(inMs(options).timeoutMs, 'timeoutMs', 0, Number.MAX_SAFE_INTEGER);
       checkBoolean(options.waitForCaller, 'waitForCaller');
     } catch (error) {
       return Promise.reject(error);
     }
     // Not awaited, because the driver's promise must see who awaits it.
-    return this.#driver.drain(options.timeoutMs, options.waitForCaller);
+    return this.#driver.drain(inMs(options).timeoutMs, options.waitForCaller);
   }
 
   /**

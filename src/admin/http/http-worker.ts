@@ -2,6 +2,7 @@ import { BoundedMap } from '../../base/bounded-map.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
 import { thrownMessage } from '../../base/thrown.js';
+import type { InMs } from '../../base/time-options.js';
 import { type BatchSettings, stepsInBatch } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
 import { endlessWaits, timedWaits } from '../../model/result-waits.js';
@@ -114,7 +115,7 @@ interface HttpWorkerOptions extends StepUse {
   readonly slots?: number;
   /** See `HttpSteps.heldBytesMax`. */
   readonly heldStepBytesMax?: number | undefined;
-  readonly batches?: ReadonlyMap<string, BatchSettings> | undefined;
+  readonly batches?: ReadonlyMap<string, InMs<BatchSettings>> | undefined;
   /** Only for a resumable worker. `running`: the lease tokens that it brings from an earlier login. */
   readonly resumption?: (Omit<Succession, 'inherited'> & { readonly running: readonly number[] }) | undefined;
 }
@@ -170,7 +171,7 @@ export class HttpWorker {
   readonly lookahead: RunsAhead = new RunsAhead();
   readonly preparations: HttpPreparations = new HttpPreparations(clock);
   readonly requests: SharedRequests = new SharedRequests(clock);
-  readonly batches: ReadonlyMap<string, BatchSettings>;
+  readonly batches: ReadonlyMap<string, InMs<BatchSettings>>;
   readonly #driver: HttpWorkerDriver;
   readonly #slots: number;
   readonly #heldStepBytesMax: number;

@@ -3,6 +3,7 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../base/limits.js';
 import { shown } from '../../base/options.js';
 import { isAmple, type MemoryLimited, poolBytes } from '../../base/pool-sizes.js';
+import type { InMs } from '../../base/time-options.js';
 import { type BatchSettings, checkBatch } from '../../model/batches.js';
 import { checkName } from '../../model/job-definition.js';
 import { libraryRulesOf } from '../../model/releases.js';
@@ -35,7 +36,7 @@ export interface HttpWorkerProfile extends StepUse {
   readonly processors: readonly string[];
   readonly slots: number;
   /** The batch processors, by name. */
-  readonly batches?: Readonly<Record<string, BatchSettings>> | undefined;
+  readonly batches?: Readonly<Record<string, InMs<BatchSettings>>> | undefined;
   readonly declarations?: WorkerProfile['declarations'] | undefined;
   readonly jobSet?: WorkerProfile['jobSet'];
   readonly placement: Placement;
@@ -209,7 +210,7 @@ export class HttpWorkers {
   }
 }
 
-function checkedBatches({ batches = {}, processors, slots }: HttpWorkerProfile): Map<string, BatchSettings> {
+function checkedBatches({ batches = {}, processors, slots }: HttpWorkerProfile): Map<string, InMs<BatchSettings>> {
   for (const [name, batch] of Object.entries(batches)) {
     const what = `processor ${shown(name)}`;
     if (!processors.includes(name)) throw invalid(`"batches" names the ${what}: add it to "processors"`);

@@ -4,6 +4,7 @@ import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.
 import { inParallel } from '../../base/in-parallel.js';
 import { checkInteger, countLimit } from '../../base/option-values.js';
 import { checkOptions, isBytes, type OptionNames, shown } from '../../base/options.js';
+import { type Duration, inMs } from '../../base/time-options.js';
 import { artifactBytesMax, artifactPageMax, folderListBytesMax, keepMsMax } from '../../model/artifact-limits.js';
 import { checkName } from '../../model/job-definition.js';
 import { newNameProblem } from '../../model/name-rules.js';
@@ -58,7 +59,7 @@ export interface StoredArtifact {
 /** Says how long the broker keeps an artifact that nothing refers to. */
 export interface KeepOptions {
   /** Keep the artifact at least this long, even if it isn't used. Default: the broker's `--artifact-time`, 48 hours. */
-  readonly keepMs?: number;
+  readonly keepMs?: Duration;
 }
 
 /** The option of `artifacts.put` and `artifacts.get` that avoids reading unchanged local files again. */
@@ -369,7 +370,8 @@ function artifactOf({ digest, isFolder, size, createdMs, keepUntilMs }: taskd.Ar
   return { digest: formatDigest(digest), kind: isFolder ? 'folder' : 'file', size, createdMs, keepUntilMs };
 }
 
-function keepOf({ keepMs = 0 }: KeepOptions): number {
+function keepOf(options: KeepOptions): number {
+  const { keepMs = 0 } = inMs(options);
   if (keepMs === Number.POSITIVE_INFINITY) return keepMsMax;
   checkInteger(keepMs, 'keepMs', 0, keepMsMax);
   return keepMs;

@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, TaskdError, unlessNotFound } from '../../base/errors.js';
-import { checkInteger, type DateLike, instantMs } from '../../base/option-values.js';
+import { checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Time } from '../../base/time-options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { anyShard, type Schedulers } from '../../link/schedulers.js';
 import { type AuditPosition, auditPageMax, entryId, newestFirst } from '../../model/audit.js';
@@ -27,9 +28,9 @@ export interface AuditFilter {
   /** A part of `who`, in any case. In entries without `who`, a part of `via`. */
   readonly who?: string;
   /** Only entries of this time or later. */
-  readonly sinceMs?: number | DateLike;
+  readonly sinceMs?: Time;
   /** Only entries before this time. */
-  readonly untilMs?: number | DateLike;
+  readonly untilMs?: Time;
   /** `next` of the previous page. */
   readonly before?: string;
   /** Maximum number of entries, up to 1,000. A page with large values has fewer. Default: 50. */

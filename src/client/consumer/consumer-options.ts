@@ -8,12 +8,13 @@ import {
 } from '../../base/limits.js';
 import { checkBoolean, checkFunction, integerIn } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import { topicRetriesMax } from '../../base/topic-config.js';
 import { dayMs, hourMs } from '../../base/typed-numbers.js';
 import { checkName } from '../../model/job-definition.js';
 import { checkRetryNames, retryTopicNames } from '../../model/retry-ladder.js';
 import type { TopicPartition } from './open-partition.js';
-import { checkPartitions, checkPosition, type Position } from './positions.js';
+import { type CheckedPosition, checkPartitions, checkPosition, type Position } from './positions.js';
 import type { Order } from './work-queue.js';
 
 export type ConsumerState = 'new' | 'running' | 'closing' | 'closed';
@@ -68,14 +69,14 @@ export interface ConsumerOptions {
    * The group removes a member after this time without a heartbeat. Default 6 s. Heartbeats continue while handlers
    * run.
    */
-  readonly sessionTimeoutMs?: number;
+  readonly sessionTimeoutMs?: Duration;
   /**
    * When a partition moves to another member, the handlers still running for that partition have this long to finish.
    * Other partitions keep working. After half of this time, no further handler starts for the partition. After 80 %,
    * the handlers' signals are aborted. If the time runs out, the broker removes the member from the group.
    * Default 60 s.
    */
-  readonly releaseTimeoutMs?: number;
+  readonly releaseTimeoutMs?: Duration;
   /**
    * Which records can be handled at the same time. `concurrency` limits the total number of running handlers.
    * - 'partition' (default): one record per partition.
@@ -103,12 +104,12 @@ export interface ConsumerOptions {
   /** True (default): commits processed records every `commitIntervalMs`. False: only `commit()` commits. `records()` has no default. */
   readonly autoCommit?: boolean;
   /** Time between automatic commits. Default 1 s. */
-  readonly commitIntervalMs?: number;
+  readonly commitIntervalMs?: Duration;
   /**
    * Time limit for a handler, in milliseconds. When it expires, the handler's signal is aborted. Its record counts as
    * failed if the handler sees the abort and returns, or is still running 10 seconds later. Default: no limit.
    */
-  readonly handlerTimeoutMs?: number;
+  readonly handlerTimeoutMs?: Duration;
   /**
    * What happens when a handler throws:
    * - By default, the topic's `retryDelaysMs` sets the retries: for example, three delays give three retries. If the
@@ -121,7 +122,7 @@ export interface ConsumerOptions {
    * - `false` disables retries, so `run()` rejects with the error. Consumers without a group never retry. The
    *   retry topic isn't read either, so let waiting retries finish before you switch a group to `false`.
    */
-  readonly retry?: false | { readonly delaysMs?: readonly number[]; readonly inPlace?: boolean };
+  readonly retry?: false | { readonly delaysMs?: readonly Duration[]; readonly inPlace?: boolean };
   /**
    * What to do if the log has no record at the next offset, for example because retention deleted it: continue with the
    * earliest or the latest record, or stop reading the partition ('error'). By default, if a group's unread records have
@@ -130,7 +131,7 @@ export interface ConsumerOptions {
    */
   readonly outOfRange?: 'earliest' | 'latest' | 'error';
   /** How long `close` waits for running handlers. After 80 % of this time their signals are aborted. Default 30 s. */
-  readonly closeTimeoutMs?: number;
+  readonly closeTimeoutMs?: Duration;
   /**
    * Called with partitions that were assigned to this consumer. If the callback returns a promise, the consumer waits
    * for it before handling their records. If that takes longer than `releaseTimeoutMs`, `onTrouble` is called and
@@ -205,7 +206,7 @@ export interface ConsumerSettings {
   readonly group: string;
   readonly topics: readonly string[];
   readonly partitions: readonly number[] | undefined;
-  readonly from: Position;
+  readonly from: CheckedPosition;
   readonly stopAtEnd: boolean;
   readonly assignor: string;
   readonly instanceId: string;
@@ -234,8 +235,8 @@ const topicsMax = 256;
 const concurrencyMax = 10_000;
 
 /** Throws INVALID for an invalid option. The message lists the allowed values. */
-export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
-  checkOptions(options, 'the consumer', consumerOptions, consumerRemedies);
+export function consumerSettings(given: ConsumerOptions): ConsumerSettings {
+  const options = checkOptions(given, 'the consumer', consumerOptions, consumerRemedies);
   const { group = '', topics, stopAtEnd = false, retry, instanceId = '' } = options;
   if (group !== '') checkName(group, 'the group');
   if (instanceId !== '') checkName(instanceId, 'the instance id');

@@ -1,5 +1,6 @@
 import { invalid } from '../../base/errors.js';
 import { instantMs } from '../../base/option-values.js';
+import type { Time } from '../../base/time-options.js';
 import type { Moment } from '../../link/broker-clock.js';
 import type { LeaderCaller } from '../../link/group/leader-caller.js';
 import type { PartitionId } from '../../link/group/member-core.js';
@@ -11,7 +12,10 @@ import { listOffsets } from '../../net/wire/methods.js';
 export const positionsMs = 10_000;
 
 /** Where to start reading: the beginning or end of the log, a time in milliseconds since 1970, or an offset. */
-export type Position = 'earliest' | 'latest' | { readonly timeMs: number } | { readonly offset: number };
+export type Position = 'earliest' | 'latest' | { readonly timeMs: Time } | { readonly offset: number };
+
+/** A `Position` whose time is a number. */
+export type CheckedPosition = Exclude<Position, { timeMs: Time }> | { readonly timeMs: number };
 
 /**
  * Returns `given` if it is a valid position, otherwise throws INVALID. `what` is the option's name in the error
@@ -19,7 +23,7 @@ export type Position = 'earliest' | 'latest' | { readonly timeMs: number } | { r
  * record.
  * @internal
  */
-export function checkPosition(given: unknown, what: string): Position {
+export function checkPosition(given: unknown, what: string): CheckedPosition {
   if (given === 'earliest' || given === 'latest') return given;
   if (typeof given === 'object' && given !== null) {
     const [[name, value] = [], ...others] = Object.entries(given);
@@ -51,10 +55,10 @@ export class StartPosition {
   /** An `{ offset }` doesn't apply to partitions that these topics gain later, or to topics that replace them. */
   topicsAtStart: taskd.DescribeTopicsResponse['topics'] = [];
   readonly #topics: TopicDirectory;
-  readonly #position: Position;
+  readonly #position: CheckedPosition;
   readonly #started: Moment;
 
-  constructor(topics: TopicDirectory, position: Position) {
+  constructor(topics: TopicDirectory, position: CheckedPosition) {
     this.#topics = topics;
     this.#position = position;
     this.#started = topics.clock.now();
@@ -63,7 +67,7 @@ export class StartPosition {
   async in(
     { topic, topicId, partition }: NamedPartition,
     subscribedMs: number = Number.POSITIVE_INFINITY,
-  ): Promise<Position> {
+  ): Promise<CheckedPosition> {
     if (typeof this.#position === 'object' && 'offset' in this.#position) {
       const first = this.topicsAtStart.find(({ name }) => name === topic);
       if (first !== undefined && (first.topicId !== topicId || partition >= first.partitions!)) return 'earliest';
@@ -83,7 +87,7 @@ interface NamedPartition extends PartitionId {
 export async function offsetOf(
   leaders: LeaderCaller,
   partitionId: PartitionId,
-  position: Position,
+  position: CheckedPosition,
   deadlineMs: number,
 ): Promise<number> {
   if (typeof position === 'object' && 'offset' in position) return position.offset;

@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Time } from '../../base/time-options.js';
 import {
   type Status,
   Statuses,
@@ -24,9 +25,9 @@ export interface DeadFilter {
   /** Text that the last error must contain. */
   readonly error?: string;
   /** The last attempt failed at this time or later, in milliseconds since 1970. */
-  readonly sinceMs?: number;
+  readonly sinceMs?: Time;
   /** The last attempt failed before this time, in milliseconds since 1970. */
-  readonly beforeMs?: number;
+  readonly beforeMs?: Time;
 }
 
 const filterNames: OptionNames<DeadFilter> = { topic: true, ids: true, error: true, sinceMs: true, beforeMs: true };

@@ -3,6 +3,7 @@ import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
 import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import { coversWorker } from '../../base/worker-name.js';
 import type { Deadline } from '../../link/deadline.js';
 import { type App, anyShard, appFields, type Schedulers } from '../../link/schedulers.js';
@@ -288,7 +289,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    *
    * Resolves once the limits hold at every worker, also for prefetched runs. Waits and rejects as `pause` does.
    */
-  async setLimits(appName: string, limits: AppLimits & VersionCheck): Promise<void> {
+  async setLimits(appName: string, limits: AppLimits<Duration> & VersionCheck): Promise<void> {
     const fields = limitFields(limits);
     await this.#schedulers.changeApp(appName, { verb: 'manage', create: true }, async (app, deadline) => {
       const what = 'the change of the limits';
@@ -312,9 +313,8 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
    * to the server's limits. It also applies to the runs that have already ended: a run is gone about 20 s after its time
    * is over, and a longer time doesn't bring it back. The app need not exist yet, and keeps the times if it is removed.
    */
-  async setRetention(appName: string, retention: Retention & VersionCheck): Promise<void> {
-    checkOptions(retention, 'the retention', retentionNames);
-    const { succeededMs, failedMs } = retention;
+  async setRetention(appName: string, retention: Retention<Duration> & VersionCheck): Promise<void> {
+    const { succeededMs, failedMs } = checkOptions(retention, 'the retention', retentionNames);
     checkInteger(succeededMs, 'succeededMs', retentionMsMin, retentionMsMax);
     checkInteger(failedMs, 'failedMs', retentionMsMin, retentionMsMax);
     const what = 'the change of the retention';

@@ -1,7 +1,7 @@
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { matchesPattern } from '../../base/name-pattern.js';
-import { checkBoolean, checkFunction, checkInteger } from '../../base/option-values.js';
+import { checkBoolean, checkFunction, checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
 import { needing } from '../../link/needed-right.js';
 import { erasedRunsMax } from '../../model/erasure.js';
@@ -488,7 +488,7 @@ function checkFilter(filter: object, names: Readonly<Record<string, true>>): voi
 /** Throws INVALID unless the selector has a condition that can leave some run out. @internal */
 export function checkErasable(selector: RunSelector): void {
   const { states = runStates, sinceMs = 0, onlyDeadLetters, diedUntilMs: _, ...others } = withoutNeutral(selector);
-  const isNarrow = Object.keys(others).length > 0 || Number(sinceMs) !== 0 || onlyDeadLetters === true;
+  const isNarrow = Object.keys(others).length > 0 || instantMs(sinceMs, 'sinceMs') !== 0 || onlyDeadLetters === true;
   if (isNarrow || runStates.some((state) => !states.includes(state))) return;
   const remedy = "give a condition, such as labels: { tenant: 'acme' }; to erase all runs, remove the app with erase";
   throw invalid(`the selector matches every run of the app: ${remedy}`);

@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { hasFields } from '../../base/objects.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { type PlainDateLike, temporalClass } from '../../base/time-options.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { type VersionCheck, versionFields, versionNames } from '../../model/expected-version.js';
 import { checkName } from '../../model/job-definition.js';
@@ -11,14 +12,14 @@ import { daysInMonth } from '../../timer/civil-date.js';
 import type { ShardLog } from './shard-log.js';
 
 /** The two lists of a calendar. Each entry is a date such as '2030-12-31', or '12-31' for that day in every year. */
-export interface CalendarDays {
+export interface CalendarDays<Day = string> {
   /** The days off. The jobs that use the calendar don't fire on them. */
-  readonly days: readonly string[];
+  readonly days: readonly Day[];
   /**
    * Days on which jobs with `onlyWorkdays` fire besides Monday to Friday, such as China's working weekends. A date in one
    * list wins against a day of every year in the other. Default: none.
    */
-  readonly workdays?: readonly string[] | undefined;
+  readonly workdays?: readonly Day[] | undefined;
 }
 
 const listNames: OptionNames<CalendarDays> = { days: true, workdays: true };
@@ -41,7 +42,7 @@ export class Calendars {
   async put(
     appName: string,
     name: string,
-    days: readonly string[] | (CalendarDays & VersionCheck),
+    days: readonly (string | PlainDateLike)[] | (CalendarDays<string | PlainDateLike> & VersionCheck),
     misplaced?: never,
   ): Promise<void> {
     checkNotMisplaced(misplaced, 'calendars.put', 'three', 'give { days, workdays } as the third');
@@ -104,7 +105,9 @@ function dayNumbers(what: string, days: readonly string[]): Set<number> {
 }
 
 /** Encodes a date as a number: YYYYMMDD, or MMDD for every year. See `Calendar.days` in job-policy.proto. @internal */
-export function dayNumber(text: unknown): number {
+export function dayNumber(given: unknown): number {
+  // The text of a day in another calendar is its ISO date, and then that calendar in brackets.
+  const text = temporalClass(given) === 'PlainDate' ? String(given).split('[')[0] : given;
   const match = typeof text === 'string' ? /^(?:([1-9]\d{3})-)?(\d\d)-(\d\d)$/.exec(text) : null;
   const [year = 0, month = 0, day = 0] = match?.slice(1).map((digits) => Number(digits ?? 0)) ?? [];
   if (month >= 1 && month <= 12 && day >= 1 && day <= daysInMonth(year || leapYear, month))

@@ -1,6 +1,7 @@
 import { isRecord } from '../../base/objects.js';
-import { checkBoolean, type DateLike } from '../../base/option-values.js';
+import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames } from '../../base/options.js';
+import type { Duration, Time } from '../../base/time-options.js';
 import type { DeclaredTask, TaskReferences } from '../../model/declared-task.js';
 import { formatOf, isTask } from '../../model/declared-task.js';
 import { type Job, originsOfJob, storedJob } from '../../model/job.js';
@@ -26,7 +27,7 @@ import { changedOrigins, ownPart, withOrigins } from '../../model/work-origins.j
 type Resettable<T> = { readonly [K in keyof T]?: T[K] | null };
 
 /** New settings for a job. Omitted settings stay as they are; null resets a setting to its default. */
-export interface JobChange extends Resettable<JobAbout & RunPolicy & JobPolicy<number | DateLike>> {
+export interface JobChange extends Resettable<JobAbout & RunPolicy<Duration> & JobPolicy<Time, Duration>> {
   /** The name of the processor that the job's runs call. */
   readonly processor?: string;
   /** The processor's arguments. They replace the old ones as a whole, also those in an artifact. */
@@ -42,7 +43,7 @@ export interface JobChange extends Resettable<JobAbout & RunPolicy & JobPolicy<n
   /** The retry settings. If you give only one of `attemptsMax` and `delaysMs`, the other keeps its current value. */
   readonly retry?: { readonly [K in keyof Retry]?: Retry[K] | null } | null;
   /** The time limit for one attempt, at most 7 days. Null: no limit. */
-  readonly timeoutMs?: number | null;
+  readonly timeoutMs?: Duration | null;
   /** 0 to 9; runs with a higher priority start first. Null: 0. */
   readonly priority?: number | null;
   /** Pauses or resumes the job, like `jobs.pause` and `jobs.resume`. Applied after the other settings. */
@@ -81,14 +82,14 @@ const changeNames: OptionNames<JobChange> = jobNames;
  * the caller can modify `change` as soon as this returns.
  */
 export function jobChange(
-  change: JobChange,
+  asGiven: JobChange,
   codec?: PayloadCodec,
 ): {
   readonly definition: DefinitionChange | undefined;
   readonly paused: boolean | undefined;
   readonly expectedVersion: number | undefined;
 } {
-  checkOptions(change, 'jobs.update', changeNames, jobRemedies);
+  const change = checkOptions(asGiven, 'jobs.update', changeNames, jobRemedies);
   checkBoolean(change.paused, 'paused');
   const { paused, expectedVersion, arguments: given, ...settings } = change;
   const encoded =

@@ -1,8 +1,9 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError, TaskdError, unlessNotFound } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { checkInteger, countLimit, type DateLike, instantMs } from '../../base/option-values.js';
+import { checkInteger, countLimit, instantMs } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames } from '../../base/options.js';
+import type { Time } from '../../base/time-options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import { type App, appFields, type Schedulers, type Stored } from '../../link/schedulers.js';
@@ -87,9 +88,9 @@ interface StoredChange extends Stored {
 /** A period, including both ends. Times are milliseconds since 1970, or a Date. */
 export interface Period {
   /** The first moment that belongs to the period. */
-  readonly fromMs: number | DateLike;
+  readonly fromMs: Time;
   /** The last moment that belongs to the period. */
-  readonly toMs: number | DateLike;
+  readonly toMs: Time;
 }
 
 /** Maximum number of runs that one call of `backfill` creates. */

@@ -1,6 +1,7 @@
 import type { AbortOptions } from '../../base/abortable.js';
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import { dayMs } from '../../base/typed-numbers.js';
 import type { Ask } from '../../link/history-search.js';
 import { anyShard, type Schedulers } from '../../link/schedulers.js';
@@ -18,7 +19,7 @@ export interface ChartOptions extends AbortOptions {
   /** Only the runs of this processor. Needs `app`. */
   readonly processor?: string;
   /** How far to look back, from an hour to 30 days. Default: 24 hours. */
-  readonly periodMs?: number;
+  readonly periodMs?: Duration;
 }
 
 /**
@@ -74,8 +75,7 @@ interface Query {
 
 /** @internal */
 export async function runChart(brokers: Ask, schedulers: Schedulers, options: ChartOptions): Promise<Chart> {
-  checkOptions(options, 'runs.chart', optionNames);
-  const { app = '', job = '', processor = '', periodMs = dayMs } = options;
+  const { app = '', job = '', processor = '', periodMs = dayMs } = checkOptions(options, 'runs.chart', optionNames);
   checkChartPeriod(periodMs);
   if (app !== '') checkName(app, 'the app');
   for (const [what, name] of Object.entries({ job, processor })) {

@@ -4,6 +4,7 @@ import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import type { RunCount } from '../../model/generated/answers/outcomes.js';
 import { lackLabelOf, searchedSettings } from '../../model/lack-labels.js';
 import { needsHistory } from '../../model/run-filter.js';
@@ -26,7 +27,7 @@ export interface CountOptions extends AbortOptions {
   /** Maximum number of groups, at most 10,000. Default 100. */
   readonly limit?: number | undefined;
   /** After about this long, the call stops reading the history or comparing text, and returns a lower bound. Default 5,000. */
-  readonly withinMs?: number | undefined;
+  readonly withinMs?: Duration | undefined;
 }
 
 const optionNames: OptionNames<CountOptions> = { by: true, limit: true, withinMs: true, signal: true };
@@ -61,8 +62,7 @@ export async function runCount(
     ...conditionRemedies,
     by: 'pass it in the second argument',
   });
-  checkOptions(options, 'runs.count', optionNames);
-  const { limit = 100, withinMs = 5_000, signal } = options;
+  const { limit = 100, withinMs = 5_000, signal } = checkOptions(options, 'runs.count', optionNames);
   checkInteger(limit, 'limit', 1, groupsMax);
   checkInteger(withinMs, 'withinMs', 0, Number.MAX_SAFE_INTEGER);
   const endMs = sources.clock.monotonicMs() + withinMs;

@@ -2,6 +2,7 @@ import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Time } from '../../base/time-options.js';
 import { historyPageMax } from '../../model/history-limits.js';
 import { type Run, type RunState, runOf, stateNumber } from '../../model/run.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -22,9 +23,9 @@ export interface HistoryFilter extends AbortOptions {
   /** Id of the worker that last held the run. */
   readonly worker?: string;
   /** Only runs that ended at this time or later, in milliseconds since 1970. */
-  readonly sinceMs?: number;
+  readonly sinceMs?: Time;
   /** Only runs that ended before this time. */
-  readonly untilMs?: number;
+  readonly untilMs?: Time;
   /**
    * Part of the run's id, job, processor, error, arguments or result. It matches as in `runs.search`.
    */

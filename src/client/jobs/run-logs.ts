@@ -1,6 +1,7 @@
 import type { AbortOptions } from '../../base/abortable.js';
 import { invalid, mayRepeat } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import { Deadline } from '../../link/deadline.js';
 import type { RunLogLine } from '../../model/generated/answers/logs.js';
 import { parseRunId } from '../../model/run-id.js';
@@ -39,7 +40,7 @@ export interface RunLogPageOptions extends AbortOptions {
   /** The `next` cursor from the previous page. Default: begin with the first line. */
   readonly after?: string;
   /** How long to wait if there are no lines yet, at most 30 s. Default 0. */
-  readonly waitMs?: number;
+  readonly waitMs?: Duration;
 }
 
 const logOptions: OptionNames<RunLogOptions> = { follow: true, signal: true };
@@ -55,8 +56,7 @@ const sourceNames = new Map<taskd.LogSource, RunLogSource>([
 
 /** Reads a page of a run's log lines. @internal */
 export async function logPage(sources: WaitSources, id: string, options: RunLogPageOptions): Promise<RunLogPage> {
-  checkOptions(options, 'runs.logPage', pageOptions);
-  const { after, waitMs = 0, signal } = options;
+  const { after, waitMs = 0, signal } = checkOptions(options, 'runs.logPage', pageOptions);
   if (after !== undefined && !(/^\d{1,16}$/.test(after) && Number.isSafeInteger(Number(after)))) {
     throw invalid(`after is ${shown(after)}: give "next" from the previous page`);
   }

@@ -2,6 +2,7 @@ import { type AbortOptions, abortable, abortableIterator, checkSignal } from '..
 import { ErrorCode, invalid, TaskdError, unlessNotFound } from '../../base/errors.js';
 import { checkBoolean, checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import type { Deadline } from '../../link/deadline.js';
 import { needing } from '../../link/needed-right.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
@@ -118,7 +119,7 @@ export interface RunFilter extends AbortOptions {
 /** Limits how long `runs.result` waits. The run itself goes on. */
 export interface ResultOptions extends AbortOptions {
   /** The call rejects with DEADLINE after this long. Default: no timeout. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
 }
 
 /** The options of `runs.cancel`. */
@@ -669,8 +670,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     id: RunId<P>,
     options: ResultOptions,
   ): Promise<SucceededRun<ValueOf<T, P>> | UnsuccessfulRun> {
-    checkOptions(options, 'runs.result', resultNames);
-    const { timeoutMs, signal } = options;
+    const { timeoutMs, signal } = checkOptions(options, 'runs.result', resultNames);
     return abortable(signal, () => runResult(this.#sources, this.#own, id, timeoutMs, signal));
   }
 

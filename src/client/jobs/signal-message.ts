@@ -3,6 +3,7 @@
 import type { AbortOptions } from '../../base/abortable.js';
 import { invalid } from '../../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import { runSubmit, type Submission, submissionNames } from '../../model/job-definition.js';
 import { encodePayload, isRawBytes, type Payload, ways } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
@@ -52,7 +53,7 @@ export interface SignalOptions<S = any> extends TaskSignalOptions {
 /** Limits how long `ask` waits for the reply. Neither option takes the signal back. */
 export interface ReplyOptions extends AbortOptions {
   /** The call rejects with DEADLINE after this long. It must not be negative. Default: no timeout. */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: Duration | undefined;
 }
 
 /** A checked signal with its run. @internal */

@@ -3,6 +3,7 @@
 import { abortable, checkSignal } from '../../base/abortable.js';
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
+import { inMs } from '../../base/time-options.js';
 import { type DeclaredTask, formatOf } from '../../model/declared-task.js';
 import type { Submission } from '../../model/job-definition.js';
 import { decodePayload, type Payload } from '../../model/payload.js';
@@ -41,9 +42,10 @@ export class Signals {
   /** Sends the signal from `make`, and resolves with the decoded reply. */
   async ask(
     make: () => SignalMessage | Promise<SignalMessage>,
-    { timeoutMs = Number.POSITIVE_INFINITY, signal }: ReplyOptions,
+    options: ReplyOptions,
     task?: DeclaredTask,
   ): Promise<unknown> {
+    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = inMs(options);
     if (typeof timeoutMs !== 'number' || !(timeoutMs >= 0)) {
       throw invalid(
         `timeoutMs is ${shown(timeoutMs)}: give a number of milliseconds from 0, or leave it out for no limit`,

@@ -12,7 +12,7 @@ import { describeGroup, listGroups, movePartition, removeGroup, resetOffsets } f
 import { formatAddress } from '../../runtime/net.js';
 import { pageSize } from '../../runtime/paging.js';
 import type { TopicPartition } from '../consumer/open-partition.js';
-import { checkPartitions, checkPosition, type Position } from '../consumer/positions.js';
+import { type CheckedPosition, checkPartitions, checkPosition, type Position } from '../consumer/positions.js';
 import { readTopic } from '../consumer/read-topic.js';
 import { Topics } from './topics.js';
 
@@ -303,7 +303,7 @@ export class Groups {
   }
 }
 
-function target(to: Position): { to: taskd.ResetTo; timeMs?: number; offset?: number } {
+function target(to: CheckedPosition): { to: taskd.ResetTo; timeMs?: number; offset?: number } {
   if (to === 'earliest') return { to: taskd.ResetTo.RESET_TO_START };
   if (to === 'latest') return { to: taskd.ResetTo.RESET_TO_END };
   if ('timeMs' in to) return { to: taskd.ResetTo.RESET_TO_TIME, timeMs: to.timeMs };

@@ -2,6 +2,7 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { peekedRecordsMax, peekedRecordsUsual } from '../../base/limits.js';
 import { checkBoolean, integerIn } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import {
   type FullTopicConfig,
   fullTopicConfig,
@@ -77,7 +78,7 @@ export interface TopicDescription extends TopicInfo {
 }
 
 /** The options of `topics.create`. */
-export interface TopicOptions extends TopicConfig {
+export interface TopicOptions extends TopicConfig<Duration> {
   /** Number of partitions. In a group, each is read by one consumer at a time. `topics.alter` can add more. */
   readonly partitions: number;
   /** Don't fail if the topic exists already with the same number of partitions. */
@@ -85,7 +86,7 @@ export interface TopicOptions extends TopicConfig {
 }
 
 /** Settings to change. `null` resets a setting to its default. */
-export type TopicChange = { readonly [S in TopicSetting]?: TopicConfig[S] | null } & {
+export type TopicChange = { readonly [S in TopicSetting]?: TopicConfig<Duration>[S] | null } & {
   /**
    * The new number of partitions, which can only grow. Existing records are not moved. After the change, a new record
    * can go to a different partition than the existing records with the same key.
@@ -155,8 +156,7 @@ export class Topics {
    */
   async create(name: string, options: TopicOptions): Promise<TopicInfo> {
     checkName(name, 'the topic');
-    checkOptions(options, 'topics.create', topicNames);
-    const { partitions, ifAbsent, ...config } = options;
+    const { partitions, ifAbsent, ...config } = checkOptions(options, 'topics.create', topicNames);
     checkBoolean(ifAbsent, 'ifAbsent');
     check(config, partitions);
     const request = { name, partitions, replicas: 1, ifAbsent: ifAbsent ?? false, config: writeTopicConfig(config) };
@@ -172,8 +172,7 @@ export class Topics {
    */
   async alter(name: string, change: TopicChange): Promise<TopicInfo> {
     checkName(name, 'the topic');
-    checkOptions(change, 'topics.alter', changeNames);
-    const { partitions, ...settings } = change;
+    const { partitions, ...settings } = checkOptions(change, 'topics.alter', changeNames);
     const entries = Object.entries(settings) as [TopicSetting, TopicConfig[TopicSetting] | null][];
     const unset = entries.filter(([, value]) => value === null).map(([setting]) => wireSettings[setting]);
     const config = Object.fromEntries(entries.filter(([, value]) => value != null)) as TopicConfig;

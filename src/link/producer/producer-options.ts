@@ -1,6 +1,7 @@
 import { invalid } from '../../base/errors.js';
 import { deliveryTimeoutMs } from '../../base/limits.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration } from '../../base/time-options.js';
 import { Compression } from '../../storage/batch/body.js';
 
 /** The options of `client.producer`: how it batches, buffers and compresses records. */
@@ -14,9 +15,9 @@ export interface ProducerOptions {
    * How long a batch waits for more records while another batch of its partition is unacknowledged. If all earlier
    * batches are acknowledged, the batch is sent immediately. In milliseconds, 0 to 5. Default 2.
    */
-  readonly lingerMs?: number;
+  readonly lingerMs?: Duration;
   /** Maximum time from a call of `send` until its promise settles, retries included. Default 2 minutes. */
-  readonly deliveryTimeoutMs?: number;
+  readonly deliveryTimeoutMs?: Duration;
   /**
    * Size of the buffer for records that are not acknowledged yet. When it is full, further sends wait for room. Default
    * 64 MiB.
@@ -50,8 +51,8 @@ const mib = 1024 * kib;
 const compressions: Readonly<Record<string, Compression>> = { none: Compression.NONE, gzip: Compression.GZIP };
 
 /** Throws INVALID for an invalid option. The message lists the allowed values. */
-export function producerSettings(options: ProducerOptions): ProducerSettings {
-  checkOptions(options, 'the producer', producerOptions);
+export function producerSettings(given: ProducerOptions): ProducerSettings {
+  const options = checkOptions(given, 'the producer', producerOptions);
   const name = options.compression ?? 'none';
   const compression = Object.hasOwn(compressions, name) ? compressions[name] : undefined;
   if (compression === undefined) throw invalid(`compression is ${JSON.stringify(name)}: choose 'none' or 'gzip'`);

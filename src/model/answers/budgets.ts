@@ -6,11 +6,12 @@ const limit = { of: 'BudgetLimits', unset: 'undefined' } as const;
 // biome-ignore format: the facts of a field stand in one row, and its texts below
 export const budgetLimits: Answer = {
   name: 'BudgetLimits',
+  parameters: '<D = number>',
   schemaName: 'OwnLimits',
   help: "The limits of a budget. A run's cost counts against both",
   inLibrary: 'Give at least one.',
   fields: {
-    rate: { kind: 'rate', ...limit,
+    rate: { kind: 'rate', type: 'Rate<D>', ...limit,
       help: 'A count of at most 1e9, and a period. The attempts that start in any such period may cost that count together' },
     concurrency: { kind: 'count', ...limit,
       help: 'The runs that execute at the same time may cost this much together. At most 1e9' },

@@ -5,7 +5,7 @@
 import type { Answer } from './field.js';
 import { runState } from './run-state.js';
 
-const time = { kind: 'time', type: 'number | DateLike', unset: 'absent' } as const;
+const time = { kind: 'time', type: 'Time', unset: 'absent' } as const;
 const text = { kind: 'text', unset: 'absent' } as const;
 
 // biome-ignore format: the facts of a field stand in one row, and its texts below

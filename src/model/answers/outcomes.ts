@@ -88,12 +88,13 @@ export const sentSignal: Answer = {
 // biome-ignore format: the facts of a field stand in one row, and its texts below
 export const retention: Answer = {
   name: 'Retention',
+  parameters: '<D = number>',
   schemaName: 'AppRetention',
   help: "How long an app's runs are kept after their end. Each time is from a minute to 10 years",
   fields: {
-    succeededMs: { kind: 'duration', unset: 'undefined',
+    succeededMs: { kind: 'duration', type: 'D', unset: 'undefined',
       help: "How long a succeeded or cancelled run is kept. Default: the server's limits" },
-    failedMs: { kind: 'duration', unset: 'undefined',
+    failedMs: { kind: 'duration', type: 'D', unset: 'undefined',
       help: "How long any other ended run is kept, also a dead letter. Default: the server's limits" },
     version: { kind: 'count', unset: 'absent',
       help: 'Only counts in an answer. Pass it as the expected version to detect concurrent changes. 0 if no time is set' },

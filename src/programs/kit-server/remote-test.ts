@@ -14,10 +14,11 @@ import { submission } from '../../admin/http/shapes.js';
 import { submissionOf } from '../../admin/http/submissions.js';
 import { checkedDeclarations } from '../../admin/http/worker-tasks.js';
 import { definedFields } from '../../base/options.js';
+import type { InMs } from '../../base/time-options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
 import { type Attempt, AttemptContext } from '../../worker/attempts/attempt.js';
-import { type AttemptOptions, checkAttemptOptions } from '../../worker/testing/attempt-options.js';
+import { type AttemptOptions, checkedAttemptOptions } from '../../worker/testing/attempt-options.js';
 import type { RemoteWorker } from '../../worker/testing/remote-worker.js';
 import { testRunOf } from '../../worker/testing/run-handle.js';
 import { TestCluster } from '../../worker/testing/test-cluster.js';
@@ -35,7 +36,7 @@ export interface Opening extends Pick<AttemptOptions, 'app' | 'attempt' | 'retri
   readonly children: readonly string[];
   /** As in a worker's login. */
   readonly tasks: Readonly<Record<string, unknown>>;
-  readonly batches: Readonly<Record<string, BatchSettings>>;
+  readonly batches: Readonly<Record<string, InMs<BatchSettings>>>;
   /** The clock then moves only by `advance`, until `release`. */
   readonly isDriven: boolean;
 }
@@ -103,12 +104,11 @@ export class RemoteTest {
       warned: (warning) => send({ warning }),
       ...{ stored: (run, step) => record.stored(run, step), ended: (ended, report) => record.ended(ended, report) },
     };
-    const options: AttemptOptions = {
+    const options = checkedAttemptOptions({
       ...definedFields({ app, processor, attempt, retries, budgets }),
       signals: opening.values.map((signal) => ({ ...signal, value: signalValue(signal) })),
       children: Object.fromEntries(children.map((name) => [name, null])),
-    };
-    checkAttemptOptions(options);
+    });
     const settings = worker.batches.get(processor);
     const batch = settings && { uses: checkedUses(settings.uses ?? {}) };
     this.#works = opening.runs.map((body) => {

@@ -1,5 +1,6 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
+import { type Duration, durationInMs } from '../../base/time-options.js';
 import { thrownLine, wrongReturn } from '../../base/user-code.js';
 import type { AttemptInfo } from '../worker-events.js';
 
@@ -7,7 +8,7 @@ import type { AttemptInfo } from '../worker-events.js';
  * A retry rule's result: the delay until the next attempt in milliseconds, false for no retry, or undefined to follow
  * the run's retry settings.
  */
-export type RetryDecision = number | false | undefined;
+export type RetryDecision = Duration | false | undefined;
 
 /**
  * Decides whether and when to retry an attempt that has failed or timed out. After a timeout, `error` is an
@@ -29,7 +30,7 @@ export function checkRetryRuleOption(given: unknown): void {
 }
 
 /** Calls the rule. Throws INVALID if the rule throws, or returns something that is not a decision. */
-export function decideRetry(rule: RetryRule, error: Error, run: AttemptInfo): RetryDecision {
+export function decideRetry(rule: RetryRule, error: Error, run: AttemptInfo): number | false | undefined {
   let decision: unknown;
   try {
     decision = rule(error, run);
@@ -37,6 +38,7 @@ export function decideRetry(rule: RetryRule, error: Error, run: AttemptInfo): Re
     const message = `the retry rule threw ${thrownLine(cause)}; it must handle any error`;
     throw new TaskdError(ErrorCode.INVALID, message, { cause });
   }
+  decision = durationInMs(decision, 'the delay of the retry rule');
   if (decision === undefined || decision === false) return decision;
   if (typeof decision === 'number' && Number.isFinite(decision) && decision >= 0) return Math.round(decision);
   const remedy = "return a delay in milliseconds, false for no retry, or undefined for the run's own delays";

@@ -1,5 +1,6 @@
 import { shareClass, shareErrorClass } from '../../base/package-copies.js';
 import { retryErrorKey } from '../../base/thrown.js';
+import { type Duration, durationInMs } from '../../base/time-options.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
 import { retryAfterMs } from '../../runtime/node/retry-after.js';
 
@@ -15,7 +16,7 @@ shareErrorClass('NonRetryable', NonRetryable);
  * Throw this in a processor to set the delay until the next attempt; a delay above 7 days becomes 7 days. The attempt
  * counts towards `retry.attemptsMax`, but uses no entry of `retry.delaysMs`.
  *
- * `delay` is a number of milliseconds, or the text of a `Retry-After` header: seconds or a date. If the header is
+ * `delay` is milliseconds, a duration, or the text of a `Retry-After` header: seconds or a date. If the header is
  * missing, invalid, 0 or in the past, the run waits as after any other error.
  */
 export class RetryAfter extends Error {
@@ -24,7 +25,7 @@ export class RetryAfter extends Error {
   readonly delayMs: number;
 
   constructor(
-    delay: number | string | null | undefined,
+    delay: Duration | string | null | undefined,
     message = 'the service asks to try again later',
     options?: { readonly cause?: unknown },
   ) {
@@ -39,7 +40,7 @@ shareErrorClass('RetryAfter', RetryAfter);
  * `delay`, no worker starts this run, or one that uses the budget `name`. Without a name, that holds for the runs
  * with this run's key, or else with its processor. If the app has no such budget, the attempt fails.
  *
- * `delay` is a number of milliseconds, or the text of a `Retry-After` header: seconds or a date. Above 7 days, it
+ * `delay` is milliseconds, a duration, or the text of a `Retry-After` header: seconds or a date. Above 7 days, it
  * becomes 7 days. A missing or invalid header, a past date, NaN, 0 or less becomes 5 s. The code around a step
  * doesn't get this error: the run leaves the worker, and calls the step's function again later. An error that has a
  * `Throttled` as its `cause` counts too.
@@ -51,7 +52,7 @@ export class Throttled extends Error {
   /** The `name` given to the constructor: the budget whose runs are held back. */
   readonly budget: string | undefined;
 
-  constructor(delay: number | string | null | undefined, name?: string) {
+  constructor(delay: Duration | string | null | undefined, name?: string) {
     super('the service takes no calls now');
     this.delayMs = delayMsOf(delay);
     this.budget = name;
@@ -59,8 +60,8 @@ export class Throttled extends Error {
 }
 shareErrorClass('Throttled', Throttled);
 
-function delayMsOf(delay: number | string | null | undefined): number {
-  if (delay != null && typeof delay !== 'string') return delay;
+function delayMsOf(delay: Duration | string | null | undefined): number {
+  if (delay != null && typeof delay !== 'string') return durationInMs(delay, 'the delay');
   return retryAfterMs(delay, retryDelayMsMax) ?? Number.NaN;
 }
 

@@ -3,6 +3,7 @@
 import { invalid } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { shown } from '../../base/options.js';
+import { type InMs, inMs } from '../../base/time-options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
 import { checkName, type Work } from '../../model/job-definition.js';
@@ -27,7 +28,7 @@ const processorsMax = 1_000;
 export class ProcessorTable {
   readonly processors: Map<string, Processor> = new Map();
   readonly managed: Map<Lifecycle, string> = new Map();
-  readonly batches: Map<string, BatchSettings> = new Map();
+  readonly batches: Map<string, InMs<BatchSettings>> = new Map();
   readonly declarations: taskd.TaskDeclaration.$Properties[] = [];
   readonly prepare: Prepare;
   /** The sources of `managed`. An object that serves several names is started only once. */
@@ -76,7 +77,7 @@ export class ProcessorTable {
   #add(name: string, given: unknown): TaskCode {
     const code = codeOf(name, given);
     this.processors.set(name, this.#processorOf(name, code));
-    if (code.batch) this.batches.set(name, { ...code.batch });
+    if (code.batch) this.batches.set(name, { ...inMs(code.batch) });
     if ((code.start || code.close) && !this.#managedSources.has(given)) {
       this.#managedSources.add(given);
       this.managed.set(code, name);

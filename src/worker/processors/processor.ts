@@ -1,5 +1,6 @@
 /** The types of a task's context, and of the forms that a processor can have. task-code.ts makes them one form. */
-import type { DateLike } from '../../base/option-values.js';
+
+import type { Duration, Time } from '../../base/time-options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import type { Retry } from '../../model/job-definition.js';
 import type { Labels } from '../../model/labels.js';
@@ -143,8 +144,8 @@ export interface TaskContext<
     fn: (info: StepInfo<Sent<M, 'output'>>) => R,
     options?: StepOptions<StepValue<Awaited<R>, T, L>, Sent<M, 'output'>>,
   ) => Cancellable<StepValue<Awaited<R>, T, L>>;
-  /** Waits for so many milliseconds, or until a `Date`; at most 10 years. The run holds no slot meanwhile. */
-  readonly sleep: (name: string, duration: number | DateLike, options?: SleepOptions) => Cancellable<void>;
+  /** Waits for a duration or so many milliseconds, or until a time; at most 10 years. The run holds no slot meanwhile. */
+  readonly sleep: (name: string, duration: Duration | Time, options?: SleepOptions) => Cancellable<void>;
   /**
    * Takes the oldest signal with this name that was sent to the run, or waits for one. Resolves with undefined after the
    * time limit. The run holds no slot meanwhile.

@@ -1,20 +1,21 @@
 /** The options `stepRetry`, `catchUp` and `removed` of workers and processors. */
 import { checkBoolean } from '../../base/option-values.js';
+import { type InMs, inMs } from '../../base/time-options.js';
 import { checkRetry } from '../../model/job-definition.js';
 import { checkRemoved } from '../../model/removed.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import type { Processor, StepDefaults, TaskContext } from './processor.js';
 
 /** Returns the options that workers or processors have set. Later ones win. Throws INVALID if one is wrong. */
-export function stepDefaultsOf(...holders: unknown[]): StepDefaults {
-  return holders.reduce((defaults: StepDefaults, holder) => {
+export function stepDefaultsOf(...holders: unknown[]): InMs<StepDefaults> {
+  return holders.reduce((defaults: InMs<StepDefaults>, holder) => {
     const { stepRetry, catchUp, removed } = (holder ?? {}) as StepDefaults;
     checkRetry(stepRetry, 'stepRetry');
     checkBoolean(catchUp, 'catchUp');
     checkRemoved(removed);
     return Object.assign(
       defaults,
-      stepRetry && { stepRetry },
+      stepRetry && { stepRetry: inMs(stepRetry) },
       catchUp !== undefined && { catchUp },
       removed && { removed },
     );

@@ -1,5 +1,6 @@
 /** The parameters and results of the functions for steps in a `TaskContext`. */
-import type { DateLike } from '../../base/option-values.js';
+
+import type { Duration, Time } from '../../base/time-options.js';
 import type { DeclaredTask, TaskArguments, TaskReferences, TaskValue } from '../../model/declared-task.js';
 import type { Retry, Submission, WorkFor } from '../../model/job-definition.js';
 import type { Costs } from '../../model/setting-catalogue.js';
@@ -97,7 +98,7 @@ export interface StepOptions<V = any, E = AnySends> extends UndoOptions<V, E>, C
    * undoing waits for up to an hour. If the function is given up, the step's outcome stays unknown, even if a later try
    * succeeds. Default: no limit.
    */
-  readonly timeoutMs?: number | undefined;
+  readonly timeoutMs?: Duration | undefined;
   /**
    * Set this to false for a step that undoes work in a `catch`, such as a refund. Default: true.
    *
@@ -135,12 +136,12 @@ export interface WaitOptions extends SleepOptions {
    */
   readonly about?: string | undefined;
   /** How long to wait, counted from when the wait is first stored; at most 10 years. Default: no limit. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /**
    * When the wait ends, instead of `timeoutMs`: a `Date`, or milliseconds since 1970. The wait still gets a signal that
    * arrived before then, even if that time has passed.
    */
-  readonly until?: number | DateLike | undefined;
+  readonly until?: Time | undefined;
 }
 
 interface NoTimeLimit extends Pick<WaitOptions, 'about' | 'cancellable' | 'catchUp'> {

@@ -4,6 +4,7 @@ import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkBoolean, checkFunction, checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { neverRetried } from '../../base/thrown.js';
+import { durationInMs, temporalClass } from '../../base/time-options.js';
 import { checkedUses } from '../../model/budgets.js';
 import { isTask } from '../../model/declared-task.js';
 import {
@@ -118,13 +119,13 @@ export function isCancellableWait(kind: string, name: string, options: SleepOpti
 export function stepWork(
   name: string,
   fn: unknown,
-  options: StepOptions | undefined,
+  given: StepOptions | undefined,
   stepRetry: Retry | undefined,
 ): StepWork {
   if (typeof fn !== 'function') {
     throw invalid(`step "${name}" has ${shown(fn)} instead of a function: write step(name, () => work())`);
   }
-  if (options !== undefined) checkOptions(options, `step "${name}"`, stepOptions, stepRemedies);
+  const options = given === undefined ? undefined : checkOptions(given, `step "${name}"`, stepOptions, stepRemedies);
   checkBoolean(options?.cancellable, `cancellable of step "${name}"`);
   const timeoutMs = options?.timeoutMs;
   if (timeoutMs !== undefined) checkInteger(timeoutMs, `timeoutMs of step "${name}"`, 0, timeoutMsMax);
@@ -172,8 +173,9 @@ function durationMs(given: unknown, what: string, alternative: string): number {
 export function sleepStep(name: string, duration: unknown, clock: Clock): Step {
   const kind = StepKind.STEP_KIND_SLEEP;
   const what = `the time of sleep "${name}"`;
-  if (typeof duration !== 'object') return { kind, name, delayMs: durationMs(duration, what, 'a Date') };
-  return { kind, name, untilMs: endMs(duration, what, clock) };
+  const isTime = typeof duration === 'object' && temporalClass(duration) !== 'Duration';
+  if (isTime) return { kind, name, untilMs: endMs(duration, what, clock) };
+  return { kind, name, delayMs: durationMs(durationInMs(duration, what), what, 'a Date') };
 }
 
 function endMs(time: unknown, what: string, clock: Clock): number {
@@ -194,8 +196,7 @@ export function checkedSignalNames(names: readonly unknown[]): string[] {
 /** `number` counts from 1: the run's waits for this single signal, or all its waits with a list. */
 export function waitStep(signals: string | string[], number: number, clock: Clock, options: WaitOptions = {}): Step {
   const label = `"${[signals].flat().join('", "')}"`;
-  checkOptions(options, `the second argument of waitFor ${label}`, waitOptions);
-  const { about, timeoutMs, until } = options;
+  const { about, timeoutMs, until } = checkOptions(options, `the second argument of waitFor ${label}`, waitOptions);
   if (timeoutMs !== undefined && until !== undefined) {
     throw invalid(`waitFor ${label} has both timeoutMs and until: leave one of them out`);
   }

@@ -1,8 +1,9 @@
 /** The options of `runProcessor`, and their checks. */
 import { invalid } from '../../base/errors.js';
 import { isRecord } from '../../base/objects.js';
-import { checkBoolean, checkInteger } from '../../base/option-values.js';
+import { checkBoolean, checkInteger, instantMs } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import type { Duration, InMs, Time } from '../../base/time-options.js';
 import type { BudgetOptions } from '../../model/budgets.js';
 import { checkedLabels } from '../../model/labels.js';
 import { checkCodecOption, type PayloadCodec } from '../../model/payload.js';
@@ -11,7 +12,7 @@ import type { Related, StepDefaults, TaskContext } from '../processors/processor
 import type { TestRun } from './test-run.js';
 
 /** Properties of the attempt. The processor sees them in its context. */
-export interface AttemptOptions extends Related, StepDefaults {
+export interface AttemptOptions extends Omit<Related, 'fireMs'>, StepDefaults {
   /** The run's id, such as '3:17'. Default: '0:1'. */
   readonly runId?: string;
   /** The number that the processor sees as `context.attempt`. Default: 1. */
@@ -21,17 +22,19 @@ export interface AttemptOptions extends Related, StepDefaults {
   /** The name that the processor sees as `context.job`. Default: the run belongs to no job. */
   readonly job?: string;
   /** When the run was due. Default: now. */
-  readonly dueMs?: number;
+  readonly dueMs?: Time;
   /** When the run was created. Default: `dueMs`. */
-  readonly createdMs?: number;
+  readonly createdMs?: Time;
+  /** The time that the processor sees as `context.fireMs`. Default: none. */
+  readonly fireMs?: Time | undefined;
   /** The processor's name. Default: 'runProcessor'. */
   readonly processor?: string;
   /** The app's name. Default: 'test'. */
   readonly app?: string;
   /** The attempt's signal is aborted after this time. Default: no limit. */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /** The run is stopped as by a cancel after this much virtual time, and ends as 'timed-out'. Default: that of the task, or no limit. */
-  readonly finishWithinMs?: number | undefined;
+  readonly finishWithinMs?: Duration | undefined;
   /** Abort this signal to cancel the run, and the children that are executing. */
   readonly cancel?: AbortSignal;
   /** Encodes the arguments and the result. Default: JSON. */
@@ -84,7 +87,7 @@ export interface TestSignal {
   /** Only a `waitFor` with the same `about` takes the signal. */
   readonly about?: string | undefined;
   /** When the signal is sent, in virtual milliseconds after the run's start. Default: 0. */
-  readonly afterMs?: number;
+  readonly afterMs?: Duration;
 }
 
 const attemptOptions: OptionNames<AttemptOptions> = {
@@ -122,8 +125,20 @@ const signalNames: OptionNames<TestSignal> = { name: true, value: true, about: t
 export const hasRetries = ({ retries, drive }: AttemptOptions): boolean => retries ?? drive !== undefined;
 
 /** Throws INVALID. @internal */
-export function checkAttemptOptions(options: AttemptOptions): void {
-  checkOptions(options, 'runProcessor', attemptOptions);
+const timeNames = ['dueMs', 'createdMs', 'fireMs'] as const;
+
+/** The options with numbers for their times and durations. */
+export type CheckedOptions = InMs<AttemptOptions> & { readonly [Name in 'dueMs' | 'createdMs' | 'fireMs']?: number };
+
+export function checkedAttemptOptions(given: AttemptOptions): CheckedOptions {
+  const options = checkOptions(given, 'runProcessor', attemptOptions);
+  checkValues(options);
+  const times = timeNames.filter((name) => typeof options[name] === 'object' && options[name] !== null);
+  const numbers = times.map((name) => [name, Math.ceil(instantMs(options[name], name))]);
+  return { ...options, ...Object.fromEntries(numbers) };
+}
+
+function checkValues(options: InMs<AttemptOptions>): void {
   checkCodecOption(options.codec);
   checkMiddleware(options.middleware);
   checkStepOptions(options);
@@ -140,9 +155,9 @@ export function checkAttemptOptions(options: AttemptOptions): void {
 function checkStepOptions({ signals = [], children = {} }: AttemptOptions): void {
   if (!Array.isArray(signals)) throw invalid(`signals is ${shown(signals)}: give an array of { name, value }`);
   for (const signal of signals) {
-    checkOptions(signal, 'a signal', signalNames);
+    const { afterMs } = checkOptions(signal as TestSignal, 'a signal', signalNames);
     if (typeof signal.name !== 'string') throw invalid(`a signal's name is ${shown(signal.name)}: give a text`);
-    checkInteger(signal.afterMs, 'afterMs', 0, Number.MAX_SAFE_INTEGER);
+    checkInteger(afterMs, 'afterMs', 0, Number.MAX_SAFE_INTEGER);
   }
   if (!isRecord(children)) {
     throw invalid(`children is ${shown(children)}: give an object with a function or a result for each processor`);

@@ -1,6 +1,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { type Duration, inMs } from '../../base/time-options.js';
 import { difference, thrownLine, valueLine } from '../../base/user-code.js';
 import { timeoutMsMax } from '../../model/job-definition.js';
 import type { PayloadCodec } from '../../model/payload.js';
@@ -26,7 +27,7 @@ export interface ProcessorTypeCases<S> {
   /** Encodes the arguments and results of the example runs. Default: JSON. */
   readonly codec?: PayloadCodec;
   /** Time limit for each run, and for each call of a processor's `start` or `close`. Default 5 s. */
-  readonly limitMs?: number;
+  readonly limitMs?: Duration;
 }
 
 const caseNames: OptionNames<ProcessorTypeCases<unknown>> = {
@@ -49,8 +50,8 @@ export async function checkProcessorType<S>(
   type: ProcessorType<S>,
   cases: ProcessorTypeCases<NoInfer<S>>,
 ): Promise<void> {
-  checkOptions(cases, 'checkProcessorType', caseNames);
-  checkInteger(cases.limitMs, 'limitMs', 1, timeoutMsMax);
+  const { limitMs } = checkOptions(cases, 'checkProcessorType', caseNames);
+  checkInteger(limitMs, 'limitMs', 1, timeoutMsMax);
   if (!Array.isArray(cases.succeeds) || cases.succeeds.length < 2 || !('fails' in cases && 'waits' in cases)) {
     const remedy = 'give "succeeds" (at least two { args, value }), "fails" and "waits"';
     throw invalid(`checkProcessorType lacks cases: ${remedy}`);
@@ -172,6 +173,6 @@ class Trial<S> {
     const work = (async () => call())().catch((cause: unknown) => {
       throw new Error(`${what} threw ${thrownLine(cause)}`, { cause });
     });
-    return timeLimit<T>(this.#clock, this.#cases.limitMs ?? 5_000, what, work);
+    return timeLimit<T>(this.#clock, inMs(this.#cases).limitMs ?? 5_000, what, work);
   }
 }

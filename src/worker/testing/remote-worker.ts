@@ -5,7 +5,7 @@ import type { Report } from '../attempts/report.js';
 import type { Prepare } from '../preparer.js';
 import type { Processor } from '../processors/processor.js';
 import type { Step } from '../steps/journal-link.js';
-import type { AttemptOptions } from './attempt-options.js';
+import type { CheckedOptions } from './attempt-options.js';
 
 /** What the remote worker sees of a `TestedRun`. */
 interface RunOfTest {
@@ -35,7 +35,7 @@ export interface RemoteWorker {
   ended(attempt: EndedAttempt, report: Report): void;
 }
 
-export interface TestOptions extends AttemptOptions {
+export interface TestOptions extends CheckedOptions {
   /** With it, `children` gives only names, and `onOutput` gets payloads. */
   readonly remote?: RemoteWorker | undefined;
 }

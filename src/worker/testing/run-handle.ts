@@ -2,6 +2,7 @@
 import { ErrorCode, invalid, TaskdError } from '../../base/errors.js';
 import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, shown } from '../../base/options.js';
+import { durationInMs } from '../../base/time-options.js';
 import { firstEntryId } from '../../client/jobs/run-steps.js';
 import { startFields } from '../../client/jobs/start-fields.js';
 import type { RunState } from '../../model/answers/run-state.js';
@@ -33,7 +34,8 @@ export function testRunOf(cluster: TestCluster, first: number): TestRun {
     get state() {
       return state();
     },
-    async advance(ms) {
+    async advance(duration) {
+      const ms = durationInMs(duration, 'the time of advance');
       checkInteger(ms ?? null, 'the time of advance', 0, Number.MAX_SAFE_INTEGER);
       cluster.checkDriven('advance');
       await cluster.advance(ms);

@@ -5,6 +5,7 @@
 
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
+import { inMs } from '../../base/time-options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
 import { type DeclaredTask, submissionOf, type TaskArguments } from '../../model/declared-task.js';
@@ -22,7 +23,7 @@ import type {
 } from '../processors/processor.js';
 import { codeOf, type TaskCode } from '../processors/task-code.js';
 import type { BatchTask } from '../task.js';
-import { type AttemptOptions, checkAttemptOptions } from './attempt-options.js';
+import { type AttemptOptions, type CheckedOptions, checkedAttemptOptions } from './attempt-options.js';
 import type { AttemptOutcome } from './attempt-outcome.js';
 import { outcomeOf } from './run-ends.js';
 import { testRunOf } from './run-handle.js';
@@ -85,9 +86,9 @@ export async function runProcessor(
   // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
   processor: AnyProcessor<any, unknown, any> | DeclaredTask,
   args?: unknown,
-  options: AttemptOptions = {},
+  given: AttemptOptions = {},
 ): Promise<AttemptOutcome<unknown> | AttemptOutcome<unknown>[]> {
-  checkAttemptOptions(options);
+  const options = checkedAttemptOptions(given);
   const code = codeOf(options.processor ?? ownProcessor, processor);
   if (code.run === undefined) throw invalid("runProcessor doesn't load files: import the processor, and pass it");
   const items: TestItem[] = [];
@@ -102,7 +103,7 @@ export async function runProcessor(
   }
 }
 
-async function itemOfTask(task: DeclaredTask, args: unknown, given: AttemptOptions): Promise<TestItem> {
+async function itemOfTask(task: DeclaredTask, args: unknown, given: CheckedOptions): Promise<TestItem> {
   const work = await submissionOf(task, args, { labels: given.labels }, given.codec);
   return itemOf(work, { app: task.app, processor: task.name, ...given });
 }
@@ -116,10 +117,10 @@ function itemsOf(items: unknown, { size }: BatchSettings): unknown[] {
 async function runBatch(
   code: TaskCode,
   items: readonly TestItem[],
-  options: AttemptOptions,
+  options: CheckedOptions,
 ): Promise<AttemptOutcome<unknown>[]> {
   if (options.drive !== undefined) throw invalid('drive acts on one run, so it is not for a batch: leave it out');
-  const cluster = new TestCluster({ ...options, signals: [] }, code.batch);
+  const cluster = new TestCluster({ ...options, signals: [] }, inMs(code.batch));
   const batch = { uses: checkedUses(code.batch!.uses ?? {}) };
   await cluster.finish(items.map((item) => ({ ...item, code, batch })));
   return cluster.runs.own.map((run) => outcomeOf(cluster, run));

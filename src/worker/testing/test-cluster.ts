@@ -11,6 +11,7 @@ import { invalid } from '../../base/errors.js';
 import { silentLogger } from '../../base/logger.js';
 import { Mutex } from '../../base/mutex.js';
 import { inEnglish } from '../../base/reason-sentences.js';
+import { type InMs, inMs } from '../../base/time-options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask } from '../../model/declared-task.js';
 import { leaseAt } from '../../model/output-ledger.js';
@@ -70,7 +71,7 @@ export class TestCluster implements AttemptParts {
   #isClosed = false;
 
   /** `batch` is that of the processor under test. */
-  constructor(options: TestOptions, batch?: BatchSettings) {
+  constructor(options: TestOptions, batch?: InMs<BatchSettings>) {
     this.#options = options;
     const { remote } = options;
     const processors = [...new Set([ownProcessor, ...Object.keys(options.children ?? {})])];
@@ -86,7 +87,7 @@ export class TestCluster implements AttemptParts {
     this.#relay = new MemoryRelay(this.clock, this.shard, () => this.decide());
     this.runs = new TestRuns(this.shard, options, declarations);
     this.#prepare = remote?.prepare ?? preparingWith(this.clock, silentLogger, declared, this.runs.codec);
-    this.signals = new TestSignals(this.shard, this.runs, this.clock, options.signals ?? []);
+    this.signals = new TestSignals(this.shard, this.runs, this.clock, options.signals?.map(inMs) ?? []);
     const send = (_: unknown, requests: taskd.PaymentRequests.$Properties): void => this.#pay(requests);
     const session = { connection: { send }, location: { shard: this.runs.shardNumber }, logTarget: 'memory' };
     this.channel = new PaymentChannel(this.clock, session, () => true);

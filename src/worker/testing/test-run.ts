@@ -1,3 +1,4 @@
+import type { Duration } from '../../base/time-options.js';
 import type { RunState } from '../../model/answers/run-state.js';
 
 /**
@@ -13,7 +14,7 @@ export interface TestRun {
    * Moves the virtual clock. At each moment at which something is due, it waits until no processor executes. So
    * `advance(0)` resolves when the run and its children wait or have ended. Calls that overlap take turns.
    */
-  advance(ms: number): Promise<void>;
+  advance(duration: Duration): Promise<void>;
   /**
    * Like `runs.signal`. With `submit`, a run that has ended, or that ends without reading the signal, is followed by one
    * with these arguments. The outcome is still that of the first run. `submit` is not for children.

@@ -1,5 +1,6 @@
 /** Sends the signals of a unit test: those of the option `signals` at their times, and those of `drive` at once. */
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import type { InMs } from '../../base/time-options.js';
 import { signalMessage } from '../../client/jobs/signal-message.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -24,7 +25,7 @@ export class TestSignals {
   /** The index of the next signal. */
   count = 0;
 
-  constructor(shard: MemoryShard, runs: TestRuns, clock: Clock, planned: readonly TestSignal[]) {
+  constructor(shard: MemoryShard, runs: TestRuns, clock: Clock, planned: readonly InMs<TestSignal>[]) {
     this.#shard = shard;
     this.#runs = runs;
     this.#clock = clock;

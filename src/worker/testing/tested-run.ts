@@ -1,6 +1,7 @@
 /** What a unit test knows of a run beside the scheduler's state: its code, its options, and what its attempts have thrown. */
 
 import { invalid } from '../../base/errors.js';
+import { inMs } from '../../base/time-options.js';
 import { formatOf, isTask } from '../../model/declared-task.js';
 import { runSubmit, type Submission } from '../../model/job-definition.js';
 import { encodePayload, type PayloadFormat } from '../../model/payload.js';
@@ -36,7 +37,7 @@ export interface TestItem {
 
 /** Gives the options the settings of what a client would submit. */
 export function itemOf(work: Submission, given: TestOptions): TestItem {
-  const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = work;
+  const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = inMs(work);
   const options = { key, timeoutMs, finishWithinMs, attemptsMax, ...given, labels };
   return { args: work.arguments, options, ofTask: runSubmit(0, work, undefined, given.codec) };
 }

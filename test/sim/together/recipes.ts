@@ -1,4 +1,6 @@
 /** A *recipe* is one kind of run: its settings, and what its processor does. Each has some of its seed's features. */
+
+import type { InMs } from '../../../src/base/time-options.js';
 import type { JobDefinition, Retry, Submission } from '../../../src/model/job-definition.js';
 import { type Dice, type Feature, table, withNeeds } from './features.js';
 
@@ -58,7 +60,7 @@ export interface Recipe {
   readonly name: string;
   readonly app: App;
   readonly features: ReadonlySet<Feature>;
-  readonly settings: Omit<Submission, 'overlap'> & JobDefinition;
+  readonly settings: InMs<Omit<Submission, 'overlap'> & JobDefinition>;
   /** What each try of its steps pays, except those of `write`. */
   readonly stepUses: Uses | undefined;
   readonly children: readonly Recipe[];
@@ -186,7 +188,7 @@ function only(names: readonly BudgetName[], uses: Uses): Uses {
 }
 
 /** With the feature `tasks`, most runs get this from their worker. */
-export const usualRetry: Required<Retry> = { attemptsMax: 6, delaysMs: [200] };
+export const usualRetry: Required<InMs<Retry>> = { attemptsMax: 6, delaysMs: [200] };
 
 function chooseFrom(features: readonly Feature[], dice: Dice): Set<Feature> {
   let chosen: Feature[] = [];
@@ -202,7 +204,7 @@ function settingsOf(
   has: ReadonlySet<Feature>,
   keys: string,
   dice: Dice,
-  usual: Retry,
+  usual: InMs<Retry>,
 ): Pick<Recipe, 'settings' | 'stepUses'> {
   const all: Record<string, unknown> = { processor: has.has('batch') ? 'batch' : dice.pick('work', 'work', 'other') };
   for (const feature of has) {

@@ -73,13 +73,26 @@ export function httpCaller({ http, url }: Stage): Caller {
   };
 }
 
-export function libraryCaller({ client }: Stage): Caller {
+/** Gives a time or a duration as a `Temporal` value. */
+export function asTemporal(name: string, value: Values): unknown {
+  const { Instant, Duration } = (globalThis as Values).Temporal;
+  if (value instanceof Date) return Instant.fromEpochMilliseconds(value.getTime());
+  if (Array.isArray(value)) return value.map((each) => asTemporal(name, each));
+  if (typeof value === 'number' && name.endsWith('Ms')) return Duration.from({ milliseconds: value });
+  if (value?.constructor !== Object || name === 'arguments') return value;
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, asTemporal(key, each)]));
+}
+
+const asNumber = (_: string, value: unknown): unknown => (value instanceof Date ? value.getTime() : value);
+
+export function libraryCaller({ client }: Stage, converted: typeof asTemporal = asNumber): Caller {
   return {
     column: 'library',
     async call(operation, options, variables) {
-      const entries = Object.entries(options).map(([name, value]): [string, unknown] =>
-        value instanceof Date ? [`${name}Ms`, value.getTime()] : [renamed(operation, name, 'library') ?? name, value],
-      );
+      const entries = Object.entries(options).map(([name, value]): [string, unknown] => {
+        const own = value instanceof Date ? `${name}Ms` : (renamed(operation, name, 'library') ?? name);
+        return [own, converted(own, value)];
+      });
       const answer = await (operation.library as Values)(client, nested(entries), variables);
       if (answer?.[Symbol.asyncIterator] === undefined) return answer;
       const items = [];

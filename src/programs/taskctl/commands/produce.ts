@@ -104,7 +104,7 @@ async function produceOne(
 ): Promise<void> {
   const { partition, offset, appendTimestampMs, delayedId } = await client.producer().send(topic, record);
   if (delayedId !== undefined) {
-    const isDue = record.deliverAtMs !== undefined && record.deliverAtMs <= nowMs;
+    const isDue = record.deliverAtMs !== undefined && Number(record.deliverAtMs) <= nowMs;
     const sentence = isDue
       ? 'already due: delivered immediately'
       : `scheduled for delivery; to cancel it: taskctl delayed cancel ${delayedId}`;

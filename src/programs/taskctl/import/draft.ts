@@ -4,6 +4,7 @@
  */
 
 import { isTaskdError } from '../../../base/errors.js';
+import type { InMs } from '../../../base/time-options.js';
 import { dayMs } from '../../../base/typed-numbers.js';
 import type { JobAbout } from '../../../model/job-about.js';
 import { attemptsMax, type JobDefinition, timeoutMsMax } from '../../../model/job-definition.js';
@@ -33,7 +34,10 @@ export interface Conversion {
   readonly warnings: readonly string[];
 }
 
-type Settings = { -readonly [Name in keyof JobDefinition]: JobDefinition[Name] } & { startMs?: number; endMs?: number };
+type Settings = { -readonly [Name in keyof JobDefinition]: InMs<JobDefinition>[Name] } & {
+  startMs?: number;
+  endMs?: number;
+};
 
 /** XXL-JOB and PowerJob retry after about this long. */
 const retryDelayMs = 10_000;

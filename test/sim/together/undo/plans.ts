@@ -1,4 +1,6 @@
 /** A *plan* says what one trip, or one of its children, books and how that goes wrong. Its name decides all of that. */
+
+import type { InMs } from '../../../../src/base/time-options.js';
 import type { Submission } from '../../../../src/model/job-definition.js';
 import type { Dice } from '../features.js';
 
@@ -40,7 +42,9 @@ export interface Plan {
   readonly catches?: 'refunds' | 'forgets';
   /** It restarts until it has done this many laps. */
   readonly laps: number;
-  readonly settings: Pick<Submission, 'key' | 'ordered' | 'concurrency' | 'finishWithinMs' | 'timeoutMs' | 'retry'> & {
+  readonly settings: InMs<
+    Pick<Submission, 'key' | 'ordered' | 'concurrency' | 'finishWithinMs' | 'timeoutMs' | 'retry'>
+  > & {
     readonly overlap?: 'cancel-previous';
   };
 }

@@ -1,3 +1,4 @@
+import type { InMs } from '../../../../../base/time-options.js';
 import type { BatchSettings } from '../../../../../model/batches.js';
 import type { Credit } from './credit.js';
 
@@ -11,7 +12,7 @@ export const batchLeasesMax = 4_096;
  * keep other runs from an idle worker.
  */
 export class BatchCredit {
-  readonly settings: BatchSettings;
+  readonly settings: InMs<BatchSettings>;
   readonly #worker: Credit;
   #leases = 0;
   /** The number of batches that wait for a budget. */
@@ -20,7 +21,7 @@ export class BatchCredit {
   #missing = 0;
   #untilMs = 0;
 
-  constructor(settings: BatchSettings, worker: Credit) {
+  constructor(settings: InMs<BatchSettings>, worker: Credit) {
     this.settings = settings;
     this.#worker = worker;
   }

@@ -1,4 +1,5 @@
 import type { HeapEntry } from '../../../../../base/heap.js';
+import type { InMs } from '../../../../../base/time-options.js';
 import { coversWorker } from '../../../../../base/worker-name.js';
 import type { BatchSettings } from '../../../../../model/batches.js';
 import type { taskd } from '../../../../../net/wire/generated/messages.js';
@@ -32,7 +33,7 @@ export interface SessionInfo extends Abilities {
   /** Like `slots`, for each of `processors`. 0 means that only `slots` limits the processor. */
   readonly processorSlots?: readonly number[];
   /** The batch processors among `processors`. */
-  readonly batches?: readonly (BatchSettings & { readonly processor: string })[];
+  readonly batches?: readonly (InMs<BatchSettings> & { readonly processor: string })[];
   /** By name. See `AttachRequest.tasks`. */
   readonly tasks?: ReadonlyMap<string, Offered<taskd.TaskDeclaration>> | undefined;
   readonly jobSet?: OfferedSet | undefined;
