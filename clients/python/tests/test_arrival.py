@@ -294,9 +294,9 @@ def test_plain_json_turns_the_types_off() -> None:
     assert run_processor(flow, {"price": PRICE}) == repr(["20", [str(ID)]])
 
 
-def test_of_the_types_of_node_only_the_inner_ones_count() -> None:
-    json = {"at": "1970-01-01T00:00:00.000Z", "counts": [[1, 2**60]], "data": {"base64": "/w=="}, "n": 2**60}
-    types = {"at": "Date", "counts": ["Map", {"*": {"1": "bigint"}}], "data": ["Uint8Array", "bytes"], "n": "number"}
+def test_of_other_types_of_node_only_the_inner_ones_count() -> None:
+    json = {"at": "https://example.com/", "counts": [[1, 2**60]], "data": {"base64": "/w=="}, "n": 2**60}
+    types = {"at": "URL", "counts": ["Map", {"*": {"1": "bigint"}}], "data": ["Uint8Array", "bytes"], "n": "number"}
     payload = Payload(json, types | {"gone": "undefined"})
     assert repr(payload.value()) == repr(json | {"data": b"\xff", "n": float(2**60)})
     counts = payload.members("it")["counts"]

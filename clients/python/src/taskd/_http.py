@@ -1,7 +1,6 @@
 """Sends requests to the servers of an HTTP string, and repeats them where that is safe."""
 
 import asyncio
-import json
 import math
 import random
 import time
@@ -11,6 +10,7 @@ from functools import lru_cache
 from typing import Any, ClassVar
 from urllib.parse import quote
 
+from ._answer_json import parse_answer
 from ._connection import Response
 from ._endpoint import Endpoint, endpoints_of
 from ._error_fields import error_from
@@ -142,7 +142,7 @@ class _Tries:
         if response.status == 204:
             return None
         try:
-            value = json.loads(response.body)
+            value = parse_answer(response.body)
             if response.status < 300:
                 return value
             code, message = value["error"]["code"], value["error"]["message"]

@@ -11,7 +11,7 @@ import json
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
-from typing import Any
+from typing import Any, Union, get_args, get_origin
 
 from ._model import Json
 
@@ -27,6 +27,9 @@ class Schemas:
         self._definitions: Json = {}
 
     def of(self, annotation: Any) -> Json:
+        if get_origin(annotation) is Union:  # A sentinel stands for a value that is left out.
+            members = [each for each in get_args(annotation) if type(each) is not sentinel]
+            annotation = Union[*members] if members else Any
         if annotation is Any:
             return {}
         if type(annotation) is type and annotation in _SIMPLE:  # The import of pydantic is slow.

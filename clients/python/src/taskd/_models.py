@@ -5,14 +5,17 @@ import contextlib
 import functools
 import json
 import math
-import reprlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
 from typing import Any, NamedTuple, get_origin
 
+from ._answer_json import DIGITS_MAX
 from ._errors import InvalidRequest
-from ._payloads import RECORDS, Lost, Partial, Payload, not_arrived
+from ._payloads import RECORDS, Lost, Partial, Payload, Reader, brief, not_arrived, set_of
 from ._records import (
+    MAPPINGS,
     SCALARS,
     SEQUENCES,
     fields_of,
@@ -27,7 +30,9 @@ from ._records import (
     values_of,
 )
 from ._rows import detach, mapper_of, relationships_of
+from ._type_trees import INSTANTS, label
 
+_MARKS_PER_BYTE = 8
 _STRICT_FAULTS = ("int_type", "float_type", "bool_type")
 _OMISSIBLE: tuple[Callable[[Any], bool], ...] = (lambda _: True, lambda value: value is None, lambda _: False)
 """The unset fields that validation can do without. A union may need some of them to choose its member."""
@@ -38,6 +43,14 @@ class Unset:
     """In a dump, the value of a field that the receiver's validation must not get."""
 
     value: Any
+
+
+@dataclass
+class Hashed:
+    """In a dump, a set whose members have become dicts."""
+
+    name: str
+    members: list[Any]
 
 
 @functools.lru_cache(maxsize=1024)
@@ -77,7 +90,7 @@ def dumps_of(model: Any) -> Iterator[Dump]:
                     raise
                 continue
             for is_omissible in _OMISSIBLE:
-                merger = _Merger(by_alias, is_omissible)
+                merger = _Merger(by_alias, is_omissible, has_native=native is not plain)
                 value = merger.merged(model, native, plain)
                 yield Dump(value, {} if by_alias else {"byName": True}, merger.has_own_json)
 
@@ -106,9 +119,17 @@ def _dumps(model: Any, by_alias: bool, round_trip: bool) -> tuple[Any, Any]:
 class _Merger:
     by_alias: bool
     is_omissible: Callable[[Any], bool]
+    has_native: bool
+    """False if only one of the modes could dump the model. The types then come from the model's own values."""
     has_own_json: bool = False
 
     def merged(self, sent: Any, native: Any, plain: Any) -> Any:
+        if not self.has_native:
+            if isinstance(sent, set | frozenset) and isinstance(plain, list) and len(sent) == len(plain):
+                members = list(map(self.merged, sent, plain, plain, strict=True))
+                return Hashed("set" if isinstance(sent, set) else "frozenset", members)
+            if isinstance(sent, datetime) and _is_usual_json(sent, plain):
+                return sent
         if type(native) in SCALARS:
             if type(native) is float and plain is None and not math.isfinite(native):
                 return native
@@ -118,8 +139,9 @@ class _Merger:
             return Payload(plain, "secret") if plain == str(native) != native.get_secret_value() else plain
         if is_wrapper(sent):
             sent = sent.root
-        if isinstance(native, dict) and isinstance(plain, dict) and len(native) == len(plain):
-            return self._object(sent, native, plain)
+        if isinstance(native, MAPPINGS) and isinstance(plain, MAPPINGS) and len(native) == len(plain):
+            merged = self._object(sent, native, plain)
+            return frozendict(merged) if frozendict in (type(sent), type(native)) else merged
         if isinstance(native, SEQUENCES) and isinstance(plain, SEQUENCES) and len(native) == len(plain):
             items = sent if isinstance(sent, SEQUENCES) and len(sent) == len(native) else native
             return (tuple if isinstance(native, tuple) else list)(map(self.merged, items, native, plain, strict=False))
@@ -128,8 +150,8 @@ class _Merger:
         self.has_own_json = True
         return plain
 
-    def _object(self, sent: Any, native: dict[Any, Any], plain: dict[str, Any]) -> dict[Any, Any]:
-        unset, lost, members = set(), {}, sent if isinstance(sent, dict) else {}
+    def _object(self, sent: Any, native: Mapping[Any, Any], plain: Mapping[str, Any]) -> dict[Any, Any]:
+        unset, lost, members = set(), {}, dict(sent) if isinstance(sent, MAPPINGS) else {}
         if is_record(sent):
             fields = fields_of(sent)
             for name, each in getattr(sent, "__pydantic_computed_fields__", {}).items():
@@ -222,7 +244,7 @@ def _attempts(
     """Yields the ways to validate a payload, and whether each overrides a strict model. Each copies the JSON."""
 
     def restored() -> Any:
-        return payload.copy().value(maps=True)
+        return _ValidationReader(payload).restored()
 
     is_row = isinstance(annotation, type) and getattr(annotation, "model_config", {}).get("table")
     # SQLModel validates a table's row only in `model_validate`, which has neither JSON nor names.
@@ -240,34 +262,98 @@ def _attempts(
             return
     if payload.types is not None:
         with contextlib.suppress(Exception):  # A validator may expect only JSON.
-            value = as_python(restored(), by_name=True)
+            value = _ValidationReader(payload).validated(functools.partial(as_python, by_name=True))
             yield (lambda: value), False
     yield (lambda: _with_bytes(as_python, payload.copy().json, by_name=True)), False
     yield (lambda: as_json(json.dumps(payload.json), by_name=True)), False
     yield (lambda: _with_bytes(as_python, payload.copy().json, by_name=True, strict=False)), True
 
 
+class _SetMembers(list[Any]):
+    """Stands for a `Set` of Node.js during validation, so that a field for a list gets the members in their order."""
+
+
+class _ValidationReader(Reader):
+    """Restores a value as the input of pydantic, which alone knows the type that each part needs."""
+
+    def __init__(self, payload: Payload) -> None:
+        super().__init__("the value", "json", True, [], False, payload.memo)
+        self._payload = payload.copy()
+        self._texts: dict[int, tuple[Any, Any]] = {}
+        """Each instant of Node.js and its JSON, by the instant's id."""
+        self._has_sets = False
+
+    def restored(self) -> Any:
+        return self.read(self._payload.json, self._payload.types)
+
+    def validated(self, validate: Callable[[Any], Any]) -> Any:
+        """A field that refuses an instant of Node.js gets its text. A field that takes any value gets a set."""
+        value = _retried(validate, self.restored(), lambda fault: self._texts.get(id(fault["input"]), (0, None))[1])
+        return _with_sets(value) if self._has_sets else value
+
+    def _named(self, value: Any, name: str, inner: Any = None, *details: Any) -> Any:
+        restored = super()._named(value, name, inner, *details[: 1 if name == "object" else None])
+        if name in INSTANTS:
+            self._texts[id(restored)] = restored, value
+        elif type(restored) is Decimal and restored.is_finite() and abs(restored.adjusted()) > DIGITS_MAX:
+            return value  # For an `int` or a `Fraction`, pydantic would compute all its digits.
+        return restored
+
+    def _node_set(self, members: list[Any]) -> Any:
+        self._has_sets = True
+        return _SetMembers(members)
+
+
+def _with_sets(value: Any) -> Any:
+    """Replaces each `_SetMembers` that validation has passed through."""
+    if type(value) is _SetMembers:
+        return set_of(value, "a field")
+    if type(value) in (tuple, frozendict):
+        return type(value)(_with_sets(list(value) if type(value) is tuple else dict(value)))
+    if is_record(value):
+        _with_sets(getattr(value, "__pydantic_extra__", None))
+        for name, each in values_of(value).items():
+            if (made := _with_sets(each)) is not each:
+                object.__setattr__(value, name, made)
+    elif isinstance(value, dict):
+        value.update({key: made for key, each in value.items() if (made := _with_sets(each)) is not each})
+    elif isinstance(value, list):
+        value[:] = map(_with_sets, value)
+    return value
+
+
 def _with_bytes(validate: Callable[..., Any], value: Any, **options: bool) -> Any:
-    """Decodes bytes that have come without types. Only pydantic knows where a model expects them."""
+    """Decodes bytes that have come without types."""
+
+    def decoded(fault: Any) -> bytes | None:
+        if fault["type"] == "bytes_type" and isinstance(fault["input"], dict) and list(fault["input"]) == ["base64"]:
+            with contextlib.suppress(TypeError, ValueError):
+                return base64.b64decode(fault["input"]["base64"], validate=True)
+        return None
+
+    return _retried(functools.partial(validate, **options), value, decoded)
+
+
+def _retried(validate: Callable[[Any], Any], value: Any, replacement: Callable[[Any], Any]) -> Any:
+    """Validates again while `replacement` has another input for a part that pydantic refuses."""
     import pydantic
 
     while True:
         try:
-            return validate(value, **options)
+            return validate(value)
         except pydantic.ValidationError as error:
-            binary = {id(each["input"]) for each in error.errors() if each["type"] == "bytes_type"}
-            if not binary or (decoded := _decoded(value, binary)) == value:
+            others = {id(it["input"]): other for it in error.errors() if (other := replacement(it)) is not None}
+            if not others or (replaced := _replaced(value, others)) == value:
                 raise
-        value = decoded
+        value = replaced
 
 
-def _decoded(value: Any, ids: set[int]) -> Any:
-    if isinstance(value, dict):
-        if id(value) in ids and list(value) == ["base64"]:
-            with contextlib.suppress(TypeError, ValueError):
-                return base64.b64decode(value["base64"], validate=True)
-        return {name: _decoded(each, ids) for name, each in value.items()}
-    return [_decoded(each, ids) for each in value] if isinstance(value, list) else value
+def _replaced(value: Any, others: dict[int, Any]) -> Any:
+    if id(value) in others:
+        return others[id(value)]
+    if type(value) is dict:
+        return {others.get(id(key), key): _replaced(each, others) for key, each in value.items()}
+    return type(value)(_replaced(each, others) for each in value) if isinstance(value, list) else value
 
 
 def with_marks(model: Any, payload: Payload, field: str) -> Any:
@@ -276,28 +362,37 @@ def with_marks(model: Any, payload: Payload, field: str) -> Any:
         return model
     if (missing := payload.missing()) and is_record(model):
         for name, each in fields_of(model).items():
-            for key in missing.keys() & read_keys(name, each):
-                _lose(model, name, Lost(not_arrived(f"{field}.{name}", missing[key])))
+            for key in read_keys(name, each):
+                if key in missing and key not in payload.json:
+                    _lose(model, name, Lost(not_arrived(f"{field}.{name}", missing[key])))
     form = _form_of(payload)
-    for mark in ("unset", "unloaded", "lost"):
-        for path in form[mark] if isinstance(form.get(mark), list) else ():
+    if not (marks := {it: form[it] for it in ("unset", "unloaded", "lost") if isinstance(form.get(it), list)}):
+        return model
+    # The items of an array may share their marks. A private attribute has a mark, but no JSON.
+    room, listed = _MARKS_PER_BYTE * (len(json.dumps(payload.json)) + 32), dict[int, list[Any]]()
+
+    def member(value: Any, key: str | int) -> Any:
+        if isinstance(key, str):
+            return values_of(value)[key]
+        if isinstance(value, MAPPINGS) and id(value) not in listed:
+            listed[id(value)] = list(value.values())
+        return listed.get(id(value), value)[key]
+
+    for mark, paths in marks.items():
+        for path in paths:
+            if (room := room - 1 - (len(path) if isinstance(path, list | str | dict) else 0)) < 0:
+                raise InvalidRequest(f"{field} doesn't fit its types, which mark too many fields: send plain data")
             with contextlib.suppress(AttributeError, LookupError, TypeError, ValueError):
                 *outer, name = path
-                record = functools.reduce(_member, outer, model)
+                record = functools.reduce(member, outer, model)
                 if mark == "lost":
-                    cause = f"the field {name!r} of {type(record).__name__} in {field} has not arrived"
+                    cause = f"the field {label(name)!r} of {type(record).__name__} in {field} has not arrived"
                     _lose(record, name, Lost(f"{cause}, because its JSON lacks or changes it: send it beside"))
                 elif mark == "unloaded" and name in relationships_of(record.__class__):
                     detach(record)
                 elif mark == "unset" and is_model(record):
                     record.__pydantic_fields_set__.discard(name)
     return model
-
-
-def _member(value: Any, key: str | int) -> Any:
-    if isinstance(key, str):
-        return values_of(value)[key]
-    return list(value.values())[key] if isinstance(value, dict) else value[key]
 
 
 def _lose(record: Any, name: str, lost: Lost) -> None:
@@ -313,4 +408,4 @@ def _lose(record: Any, name: str, lost: Lost) -> None:
 
 def misfit(field: str, value: Any, annotation: Any, why: str) -> InvalidRequest:
     name = annotation if get_origin(annotation) else getattr(annotation, "__name__", annotation)
-    return InvalidRequest(f"{field} is {reprlib.repr(value)}, which doesn't fit the annotation {name}: {why}")
+    return InvalidRequest(f"{field} is {brief(value)}, which doesn't fit the annotation {name}: {why}")

@@ -19,9 +19,10 @@ from pathlib import Path, PurePath, PureWindowsPath
 from typing import Any, Literal
 from uuid import UUID
 
+from ._answer_json import DIGITS_MAX
 from ._errors import InvalidRequest
-from ._models import Dump, Unset, adapter_of, dumps_of, validated
-from ._payloads import FACTORIES, SECRET_REMEDY, Lost, Partial, Payload, path_of
+from ._models import Dump, Hashed, Unset, adapter_of, dumps_of, validated
+from ._payloads import FACTORIES, OTHER_MAPPINGS, SECRET_REMEDY, Lost, Partial, Payload, path_of
 from ._records import (
     Change,
     attributes_of,
@@ -31,8 +32,11 @@ from ._records import (
     dataclass_from,
     excluded_in,
     fields_of,
+    is_equal,
     is_secret,
+    values_of,
 )
+from ._remedies import remedy_for
 from ._rows import mapper_of
 
 Purpose = Literal["input", "note", "result"]
@@ -41,6 +45,7 @@ only if it has no JSON. After a result the work is done, so what can't arrive is
 
 _EXACT_MAX = 2**53 - 1
 """A reader that stores JSON's numbers as doubles rounds larger integers."""
+_TOO_LONG = 10**DIGITS_MAX
 _PATH_LENGTH_MAX = 200
 _INVALID = (2**63, 0)
 """The score of a form that its model refuses."""
@@ -139,6 +144,7 @@ class Packer:
     def __init__(self, purpose: Purpose) -> None:
         self._purpose = purpose
         self._outer: set[int] = set()
+        self._is_in_model = False
 
     def pack(self, value: Any) -> _Packed:
         kind: Any = type(value)
@@ -174,8 +180,9 @@ class Packer:
         if types is None:
             return list(values.values()), None
         groups: dict[str, list[int]] = {}
+        first = next(iter(types.values()))
         for index, each in types.items():
-            groups.setdefault(repr(each), []).append(index)
+            groups.setdefault("" if each is first or each == first else repr(each), []).append(index)
         by_group = {"*" if len(it) == len(values) else ",".join(map(str, it)): types[it[0]] for it in groups.values()}
         return list(values.values()), by_group
 
@@ -183,10 +190,10 @@ class Packer:
         values, types = self._list(items)
         return values, _named(name, types, *details)
 
-    def _set(self, items: set[Any] | frozenset[Any]) -> _Packed:
+    def _set(self, items: Iterable[Any], name: str) -> _Packed:
         """All processes must store the same arguments for a job, so the order can't depend on hashes."""
         packed = sorted((Payload(*self.pack(each)) for each in items), key=lambda it: (repr(it.json), repr(it.types)))
-        return self._collection("set" if isinstance(items, set) else "frozenset", packed)
+        return self._collection(name, packed)
 
     def _multi_dict(self, value: Any, get_all: str) -> _Packed:
         """For a mapping such as Django's `QueryDict`, whose `items` has only one of a key's values."""
@@ -197,15 +204,18 @@ class Packer:
         return self._dict(members)
 
     def _dict(self, value: Mapping[Any, Any]) -> _Packed:
-        if all(type(key) is str for key in value):
-            values, types = self._members(value.items(), "[{!r}]")
+        members = value if type(value) is dict else dict(value.items())
+        if all(type(key) is str for key in members):
+            values, types = self._members(members.items(), "[{!r}]")
         else:
-            values, types = self._with_keys(value)
+            values, types = self._with_keys(members)
         if isinstance(value, Partial) and not isinstance(types, list):
             lost = {key: ["lost", None, what] for key, what in value.lost.items() if key not in values}
             types = lost | (types or {}) or None
-        elif type(value) is OrderedDict or type(value) is Counter:
+        elif type(value) in (OrderedDict, Counter, *OTHER_MAPPINGS):
             types = _named(type(value).__name__, types)
+        elif isinstance(value, frozendict):
+            types = _named("frozendict", types)
         elif isinstance(value, defaultdict) and (factory := value.default_factory) and factory in FACTORIES.values():
             types = _named("defaultdict", types, factory.__name__)
         return values, types
@@ -228,22 +238,33 @@ class Packer:
 
     def _int(self, value: int) -> _Packed:
         if -_EXACT_MAX <= value <= _EXACT_MAX:
-            return int(value), None
-        try:
-            int.__repr__(value)
-        except ValueError as error:
-            raise _unsendable(str(error)) from None
-        return int(value), "bigint"
+            return value, None
+        if abs(value) < _TOO_LONG:
+            return value, "bigint"
+        return self._lost(f"an integer of more than {DIGITS_MAX:,} digits", "send its hex()", tells_reader=True)
 
     def _float(self, value: float) -> _Packed:
-        return (float(value), None) if math.isfinite(value) else (json.dumps(float(value)), "number")
+        return (value, None) if math.isfinite(value) else (json.dumps(value), "number")
 
-    def _bytes(self, value: bytes | bytearray) -> _Packed:
-        return {"base64": base64.b64encode(value).decode()}, "bytes" if isinstance(value, bytes) else _BYTEARRAY
+    def _bytes(self, value: bytes | bytearray | memoryview) -> _Packed:
+        types = "bytes" if type(value) is bytes else [type(value).__name__, "bytes"]
+        return {"base64": base64.b64encode(value).decode()}, types
+
+    def _memoryview(self, view: memoryview) -> _Packed:
+        with contextlib.suppress(ValueError):  # It is released.
+            if (view.format, view.ndim) in (("B", 1), ("c", 1)):
+                return self._bytes(memoryview(view.tobytes()))
+        return self._other(view)
+
+    def _subclass(self, value: Any, base: type) -> _Packed:
+        """An instance of a subclass is sent as its built-in class, if it equals that copy."""
+        if (plain := _equal_copy(value, base)) is not None:
+            return _METHODS[base](self, plain)
+        what = f"an instance of {type(value).__name__} that doesn't equal its copy as a {base.__name__}"
+        return self._lost(what, remedy_for(value) or f"convert it to a plain {base.__name__}", tells_reader=True)
 
     def _clock(self, value: datetime | time) -> _Packed:
-        name, text = ("time", value.isoformat()) if isinstance(value, time) else ("datetime", datetime.isoformat(value))
-        zone = None
+        name, text, zone = type(value).__name__, value.isoformat(), None
         if value.tzinfo is not None:
             text = text[:-6] + "Z" if text.endswith("+00:00") else text  # as schemas in Node.js expect it
             zone = getattr(value.tzinfo, "key", None) or getattr(value.tzinfo, "zone", None)  # ZoneInfo, or pytz
@@ -270,7 +291,8 @@ class Packer:
             fields = {name: getattr(record, name) for name in fields_of(record)}
         except Exception as error:
             return self._unreadable(record, error)
-        values, types = self._members(fields.items(), ".{}")
+        sent = (each for each in fields.items() if not _is_left_out(record, *each))
+        values, types = self._members(sent, ".{}")
         made: dict[str, Any] = {}
         if attributes := attributes_of(record):
             with contextlib.suppress(Exception):  # Then the receiver can't make them either.
@@ -288,6 +310,10 @@ class Packer:
         try:
             first = next(dumps := dumps_of(model))
         except Exception as error:
+            for name, each in values_of(model).items():  # pydantic fails for some times, such as the NaT of pandas.
+                if isinstance(each, datetime) and _equal_copy(each, datetime) is None:
+                    what = f"an instance of {type(model).__name__} whose field {name!r} is a {type(each).__name__}"
+                    return self._lost(what, remedy_for(each) or "convert that to a plain datetime", tells_reader=True)
             return self._unreadable(model, error)
         return self._best_form(model, itertools.chain([first], dumps))
 
@@ -331,7 +357,12 @@ class Packer:
     def _payloads_of(self, model: Any, dumps: Iterable[Dump]) -> Iterator[tuple[Payload, bool]]:
         seen = []
         for dump, form, has_own_json in dumps:
-            if (packed := self.pack(dump)) not in seen:
+            was_in_model, self._is_in_model = self._is_in_model, True
+            try:
+                packed = self.pack(dump)
+            finally:
+                self._is_in_model = was_in_model
+            if packed not in seen:
                 seen.append(packed)
                 for mode in ({}, {"asPython": True}):
                     yield Payload(packed[0], ["model", packed[1], class_of(model).__name__, form | mode]), has_own_json
@@ -347,18 +378,45 @@ class Packer:
                 return self.pack(value + "")
         if type(value) not in (object, Lost):
             with contextlib.suppress(Exception):
-                values, types = self.pack(adapter_of(value.__class__).dump_python(value, mode="json"))
-                return values, ["object", types, name]
+                dump = (adapter := adapter_of(value.__class__)).dump_python(value, mode="json", warnings=False)
+                if not _is_changed_by(adapter, value, dump):
+                    values, types = self.pack(dump)
+                    # A reader without a model's class gets the model's JSON.
+                    return values, ["object", types, name] if self._is_in_model else ["object", types, name, True]
         if inspect.isawaitable(value) or isinstance(value, Iterator):  # Its work is not done.
             raise _unsendable(f"await the {name}" if inspect.isawaitable(value) else f"make a list of the {name}")
         if isinstance(value, Lost):
             return self._lost("a lost value", repr(value))
-        return self._lost(f"an instance of {name}", f"convert the {name} to a string, number, list, dict or dataclass")
+        remedy = remedy_for(value) or f"convert the {name} to a string, number, list, dict or dataclass"
+        return self._lost(f"an instance of {name}", remedy, tells_reader=True)
 
     def _lost(self, what: str, remedy: str, *, tells_reader: bool = False) -> _Packed:
         if self._purpose != "result":
             raise _unsendable(f"it is {what}, so {remedy}" if tells_reader else remedy)
         return None, ["lost", None, what, remedy] if tells_reader else ["lost", None, what]
+
+
+def _equal_copy(value: Any, base: Any) -> Any:
+    """Returns what to send for an instance of a subclass of `base`, or None if that differs from it."""
+    with contextlib.suppress(Exception):
+        if base not in _COPIES:  # Its method reads a subclass as well.
+            return value if type(value).__eq__ is base.__eq__ or value == base(value) else None
+        made = _COPIES[base](value)
+        is_nan = made.is_nan() if base is Decimal else made != made
+        return made if is_nan or value == made else None
+    return None
+
+
+def _is_left_out(record: Any, name: str, value: Any) -> bool:
+    return type(value) is sentinel and value is fields_of(record)[name].default
+
+
+def _is_changed_by(adapter: Any, value: Any, dump: Any) -> bool:
+    """True if pydantic makes another value from its own JSON, as for a pattern with flags."""
+    kind: Any = type(value)
+    with contextlib.suppress(Exception):  # The receiver then gets an error, or has another annotation.
+        return kind.__eq__ is not object.__eq__ and not is_equal(value, adapter.validate_python(dump))
+    return False
 
 
 def _round_trip(model: Any, payload: Payload) -> list[Change] | None:
@@ -387,11 +445,26 @@ def _key_types(key: Any, types: Any) -> Any:
 
 _Method = Callable[[Packer, Any], _Packed]
 
-_BYTEARRAY = ["bytearray", "bytes"]
+_COPIES: dict[type, Callable[[Any], Any]] = {
+    str: str.__str__,
+    int: int.__int__,
+    float: float.__float__,
+    complex: complex.__complex__,
+    datetime: lambda it: datetime.combine(datetime.date(it), datetime.timetz(it)),
+    time: lambda it: time(it.hour, it.minute, it.second, it.microsecond, it.tzinfo, fold=it.fold),
+    date: lambda it: date(it.year, it.month, it.day),
+    timedelta: timedelta.__pos__,
+    Decimal: Decimal,
+    UUID: lambda it: UUID(int=it.int),
+    bytes: lambda it: memoryview(it).tobytes(),
+    bytearray: bytearray,
+}
+"""Each makes an instance of exactly that class from one of a subclass."""
 _SCALARS: dict[type, _Method] = {
-    str: lambda _, it: (str.__str__(it), None),
+    str: lambda _, it: (it, None),
     int: Packer._int,
     float: Packer._float,
+    complex: lambda _, it: (repr(it).strip("()"), "complex"),
     datetime: Packer._clock,
     time: Packer._clock,
     date: lambda _, it: (it.isoformat(), "date"),
@@ -400,17 +473,19 @@ _SCALARS: dict[type, _Method] = {
     UUID: lambda _, it: (str(it), "UUID"),
     bytes: Packer._bytes,
     bytearray: Packer._bytes,
-    memoryview: lambda self, it: self._bytes(bytes(it)),
+    memoryview: Packer._memoryview,
     Payload: lambda _, it: (it.json, it.types),
 }
 _METHODS: dict[type, _Method] = {
     **_SCALARS,
     dict: Packer._dict,
+    frozendict: Packer._dict,
     list: Packer._list,
     tuple: lambda self, it: self._collection("tuple", it),
     deque: lambda self, it: self._collection("deque", it, *([] if it.maxlen is None else [it.maxlen])),
-    set: Packer._set,
-    frozenset: Packer._set,
+    set: lambda self, it: self._set(it, "set"),
+    frozenset: lambda self, it: self._set(it, "frozenset"),
+    Hashed: lambda self, it: self._set(it.members, it.name),
     PurePath: Packer._path,
     Unset: Packer._unset,
     _Uncarried: lambda self, it: self._lost(it.what, it.remedy, tells_reader=True),
@@ -419,15 +494,16 @@ _METHODS: dict[type, _Method] = {
 
 @functools.lru_cache(maxsize=1024)
 def _method_for(kind: type) -> _Method:
-    """An instance of a subclass, such as a `NamedTuple`, is sent as its built-in class."""
     if issubclass(kind, Enum):
         return Packer._enum
     if issubclass(kind, Mapping) and (names := [it for it in ("getlist", "getall", "get_list") if hasattr(kind, it)]):
         return lambda self, it: self._multi_dict(it, names[0])
     if issubclass(kind, Sequence) and hasattr(kind, "_asdict"):  # such as SQLAlchemy's `Row`
         return _METHODS[tuple]
-    if method := next((_METHODS[each] for each in kind.__mro__ if each in _METHODS), None):
-        return method
+    if issubclass(kind, getattr(sys.modules.get("http.cookies"), "Morsel", ())):  # Its items lack the cookie's value.
+        return Packer._other
+    if base := next((each for each in kind.__mro__ if each in _METHODS), None):
+        return _METHODS[base] if base is kind else lambda self, it: self._subclass(it, base)
     if hasattr(kind, "__pydantic_fields__"):
         return Packer._model
     if dataclasses.is_dataclass(kind):

@@ -228,6 +228,8 @@ class _Signature:
             found = [Parameter(kind.name, kind) for kind in _VARIADIC]
         self._all = found if found and found[0].kind in _VARIADIC else found[1:]
         self._named = {each.name: each for each in self._all if each.kind not in _VARIADIC}
+        self._sentinels = [(each.name, each.default) for each in self._all if type(each.default) is sentinel]
+        """Passing such a default is the same as leaving the argument out."""
         self._positional = [each.name for each in self._all if each.kind <= Parameter.POSITIONAL_OR_KEYWORD]
         self._others = next((each for each in self._all if each.kind is Parameter.VAR_KEYWORD), None)
         self._given_names = functools.lru_cache(64)(self._names_in_call)
@@ -242,7 +244,11 @@ class _Signature:
             self._given_names(len(args), tuple(kwargs))
         if len(args) > len(self._positional):
             raise TypeError("the arguments of a run need names: pass them as keywords, or pass a list instead of *args")
-        return dict(zip(self._positional, args, strict=False), **kwargs) or None
+        given = dict(zip(self._positional, args, strict=False), **kwargs)
+        for name, default in self._sentinels:
+            if given.get(name) is default:
+                del given[name]
+        return given or None
 
     def bind(self, given: Payload) -> Bound:
         given = self._readable(given)
@@ -253,7 +259,7 @@ class _Signature:
         members = given.members("arguments").items()
         kwargs = {name: self._convert(each, self._named.get(name, self._others), name) for name, each in members}
         for name, what in given.missing().items() if given.types is not None else ():
-            if name in self._named:  # Its default would hide the loss.
+            if name in self._named and name not in kwargs:  # Its default would hide the loss.
                 kwargs[name] = Lost(not_arrived(f"the argument {name}", what, "send its value in a field"))
         names = [each.name for each in self._all if each.kind is Parameter.POSITIONAL_ONLY and each.name in kwargs]
         return tuple(map(kwargs.pop, names)), kwargs

@@ -14,6 +14,7 @@ from ._rows import blank, has_changed, is_stored, relationships_of
 
 SCALARS = frozenset((str, int, float, bool, type(None)))
 SEQUENCES = (list, tuple, deque)
+MAPPINGS = (dict, frozendict)
 
 _CONSTANT_FACTORIES = (str, bytes, int, float, bool, Decimal, timedelta)
 _CHANGED = "will arrive with another value, because it changes when its model is dumped and validated again"
@@ -130,7 +131,7 @@ def is_default(value: Any, field: Any) -> bool:
     if _is_constant(field.default_factory):
         return is_same(value, field.default_factory())
     if not is_record(value):
-        return isinstance(value, (*SEQUENCES, dict, set, frozenset)) and not value
+        return isinstance(value, (*SEQUENCES, *MAPPINGS, set, frozenset)) and not value
     fields = fields_of(value)
     is_untouched = not getattr(value, "model_fields_set", None)
     return is_untouched and all(is_default(each, fields[name]) for name, each in values_of(value).items())
@@ -177,7 +178,9 @@ def changes(sent: Any, arrived: Any, path: tuple[Step, ...] = ()) -> Iterator[Ch
         yield Change(path, "dict" if isinstance(arrived, dict) else "changed", other_class(sent, arrived))
         if isinstance(arrived, dict) and len(arrived) < len(fields_of(sent)):
             yield Change(path, "coerced")
-    elif isinstance(sent, dict) and isinstance(arrived, dict) and sent.keys() == arrived.keys():
+    elif isinstance(sent, MAPPINGS) and isinstance(arrived, MAPPINGS) and sent.keys() == arrived.keys():
+        if isinstance(sent, dict) != isinstance(arrived, dict):
+            yield Change(path, "coerced")
         for index, (key, each) in enumerate(arrived.items()):
             if not _is_same_scalar(sent[key], each):
                 yield from changes(sent[key], each, (*path, Step(index, f"[{key!r}]")))
@@ -188,9 +191,9 @@ def changes(sent: Any, arrived: Any, path: tuple[Step, ...] = ()) -> Iterator[Ch
             if not _is_same_scalar(one, each):
                 yield from changes(one, each, (*path, Step(index, f"[{index}]")))
     elif kind is other:
-        if not _is_equal(sent, arrived):
+        if not is_equal(sent, arrived):
             yield Change(path, "changed", SECRET if is_secret(sent) else _CHANGED)
-    elif _is_equal(sent, arrived) or (_is_json(sent) and not _is_json(arrived)):  # A field was never validated.
+    elif is_equal(sent, arrived) or (_is_json(sent) and not _is_json(arrived)):  # A field was never validated.
         yield Change(path, "coerced")
     else:
         yield Change(path, "changed", other_class(sent, arrived))
@@ -255,7 +258,7 @@ def _is_json(value: Any) -> bool:
     return type(value) in SCALARS or type(value) in (list, dict)
 
 
-def _is_equal(one: Any, other: Any) -> bool:
+def is_equal(one: Any, other: Any) -> bool:
     if isinstance(one, float | Decimal) and str(one) == str(other) and type(one) is type(other):  # also NaN
         return True
     if isinstance(one, datetime | time) and isinstance(other, datetime | time):

@@ -8,6 +8,7 @@ from ._errors import InvalidRequest
 from ._packing import Purpose, is_plain, pack
 from ._payloads import Payload
 from ._records import (
+    MAPPINGS,
     SCALARS,
     SEQUENCES,
     changes,
@@ -99,7 +100,7 @@ def members(sent: Any, arrived: Any) -> Iterator[tuple[Any, Any, Any]]:
     if isinstance(sent, SEQUENCES):
         got = arrived if isinstance(arrived, SEQUENCES) and len(arrived) == len(sent) else ()
         pairs = zip(range(len(sent)), sent, got, strict=False)
-    elif isinstance(sent, dict) and isinstance(arrived, dict):
+    elif isinstance(sent, MAPPINGS) and isinstance(arrived, MAPPINGS):
         if sent.keys() <= arrived.keys():
             pairs = ((key, each, arrived[key]) for key, each in sent.items())
         elif len(sent) == len(arrived):  # The annotation has converted the keys.

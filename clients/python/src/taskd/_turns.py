@@ -38,7 +38,7 @@ from ._undo import Undo
 from ._undoing import Undoing
 
 NAME_LENGTH_MAX = 256
-VALUE_FIELDS = frozenset(("value", "valueTypes", "valueBase64", "form"))
+VALUE_FIELDS = frozenset(("value", "valueTypes", "valueTypesAreOld", "valueBase64", "form"))
 """The fields that a stored step lacks if it "isLeftOut"."""
 _WATCH_DELAY_SECONDS = 0.05
 """Saves a request beside short steps. The order of outcomes doesn't depend on it."""

@@ -21,18 +21,22 @@ from ._annotations import evaluated, field_types
 from ._errors import InvalidRequest
 from ._models import adapter_of, is_instance, misfit, validated, with_marks
 from ._packing import to_json
-from ._payloads import RECORDS, Lost, Payload
+from ._payloads import DICTS, OTHER_MAPPINGS, RECORDS, SET_REMEDY, Lost, Payload, check_hashes, key_text
 from ._records import dataclass_from, fields_of, is_same, read_keys
 from ._rows import is_mapped, mapper_of
+from ._type_trees import INSTANTS, label
 
 _PLAIN = (Any, object, str, int, float, bool, list, dict, None, type(None))
 _LISTS = (list, abc.Sequence, abc.MutableSequence, abc.Collection, abc.Iterable)
 _COLLECTIONS: dict[Any, Any] = {abc.Set: set, abc.MutableSet: set} | {it: it for it in (tuple, set, frozenset, deque)}
-_MAPS: dict[Any, Any] = {abc.Mapping: dict, abc.MutableMapping: dict} | {it: it for it in (dict, OrderedDict, Counter)}
-_RESTORED = (Decimal, UUID, date, time, datetime, timedelta, bytes, bytearray)
+_MAPS: dict[Any, Any] = {abc.Mapping: dict, abc.MutableMapping: dict} | {
+    it: it for it in (dict, OrderedDict, Counter, *OTHER_MAPPINGS)
+}
+_RESTORED = (Decimal, UUID, date, time, datetime, timedelta, bytes, bytearray, memoryview, complex)
 _QUALIFIERS = ("Required", "NotRequired", "ReadOnly", "Final")
 _DESCENDED = (*_LISTS, *_COLLECTIONS, *_MAPS, typing.Union, types.UnionType)
-_CHECKED = frozenset((str, int, float, bool, list, dict, *_COLLECTIONS.values(), *_RESTORED))
+_CHECKED = frozenset((str, int, float, bool, list, dict, frozendict, *_COLLECTIONS.values(), *_RESTORED))
+_MESSAGE_LENGTH_MAX = 2_000
 
 
 class UnknownClass(InvalidRequest):
@@ -57,6 +61,7 @@ class Converter:
     def convert(self, payload: Payload, annotation: Any, field: str) -> Any:
         converter = self if (kind := substitute.get()) is None else kind(self._names)
         try:
+            payload = Payload(payload.json, payload.types, payload.unannotated)  # Its memo is for this conversion.
             return converter._convert(payload, annotation, field, False)
         except RecursionError:
             raise InvalidRequest(f"{field} is nested too deeply: flatten it") from None
@@ -70,7 +75,7 @@ class Converter:
         if kind is Literal:
             return all(type(each) in _PLAIN for each in inner)
         if _is_typed_dict(kind):
-            inner = tuple(self._fields_of(annotation).values())
+            inner = (*self._fields_of(annotation).values(), self._extra_items(annotation))
         elif _MAPS.get(kind) is dict:
             if inner and self._bare(inner[0]) in (int, float, bool):
                 return False
@@ -116,13 +121,14 @@ class Converter:
             if not condition:
                 raise misfit(field, value, annotation, f"it must be {what}")
 
+        need(kind not in (typing.Never, typing.NoReturn), "left out, for an object without other fields")
         if kind in (str, int, float, bool, type(None)):
             restored = payload.where("json").value(field)
             value = restored if kind is float and isinstance(restored, float) else value
             need(isinstance(value, int | float if kind is float else kind), "of that type")
             return value
         if kind in (typing.Union, types.UnionType):
-            return self._choose(payload, inner, field, is_trial)
+            return self._choose_once(payload, inner, field, is_trial)
         if kind is Literal:
             matches = [each for each in inner if to_json(each) == value]
             need(bool(matches), "one of these values")
@@ -132,18 +138,18 @@ class Converter:
         if kind in _MAPS:
             keys, values = (*inner, Any, Any)[:2]
             need((pairs := payload.items(field)) is not None, "an object")
-            entries = [(self._key(k, keys, field), member(v, values, f"[{k.json!r}]")) for k, v in pairs or ()]
-            built = _built(lambda: _MAPS[kind](dict(entries)), field, value, annotation)
+            entries = [(self._key(k, keys, field), member(v, values, key_text(k.json))) for k, v in pairs or ()]
+            built = _built(lambda: _mapping(_MAPS[kind], entries), field, value, annotation)
             need(len(built) == len(entries) or payload.types is None, "a dict whose keys differ as that type")
-            return payload.dict_of(built, field) if type(built) is dict else built
+            kinds = (*DICTS, *OTHER_MAPPINGS) if kind is abc.Mapping else DICTS
+            return payload.dict_of(built, field, kinds) if type(built) is dict else built
         is_named_tuple = isinstance(kind, type) and issubclass(kind, tuple) and hasattr(kind, "_fields")
         if kind in _LISTS or kind in _COLLECTIONS:
             need(isinstance(value, list), "a list")
             items = inner if kind is tuple and inner and ... not in inner else (inner[:1] or (Any,)) * len(value)
             need(len(items) == len(value), f"a list of {len(items)} items")
             members = [member(each, items[i], f"[{i}]") for i, each in payload.members(field).items()]
-            limit = (kind is deque and payload.details("deque")) or ()
-            return _built(lambda: _COLLECTIONS.get(kind, list)(members, *limit), field, value, annotation)
+            return _built(lambda: _collection(_COLLECTIONS.get(kind, list), members, payload), field, value, annotation)
         if is_named_tuple or _is_typed_dict(kind) or _is_dataclass(kind):
             if is_named_tuple and isinstance(value, list):
                 need(len(value) <= len(kind._fields), f"a list of {len(kind._fields)} items")
@@ -151,14 +157,14 @@ class Converter:
             else:
                 need(isinstance(value, dict), "an object")
                 parts = payload.members(field)
-            fields = self._fields_of(annotation)
+            fields, others = self._fields_of(annotation), self._extra_items(annotation)
             fits = parts.keys() >= kind.__required_keys__ if _is_typed_dict(kind) else parts.keys() <= fields.keys()
             need(fits or not is_trial, "an object with its fields")
 
             def part(name: str) -> Any:
                 each = parts[name].copy() if hasattr(kind, "__post_init__") else parts[name]
                 is_none = each.json is each.types is getattr(kind, name, ...) is None
-                return None if is_none else member(each, fields.get(name, Any), f".{name}")
+                return None if is_none else member(each, fields.get(name, others), f".{label(name)}")
 
             given = {name: part(name) for name in parts}
             record = _built(lambda: _record(kind, given, payload), field, value, annotation)
@@ -172,8 +178,10 @@ class Converter:
             return payload.value(field)
         # A function has returned the value, not the input of its validators.
         exact = annotation if payload.is_result else written
-        if exact in _RESTORED and type(restored := payload.where("json").value(field)) is exact:
-            return restored
+        if exact in _RESTORED:
+            restored = payload.where("json").value(field)
+            if type(restored) is exact or (type(restored) is Lost and payload.details(*INSTANTS) is not None):
+                return restored
         if payload.is_result and is_instance(payload, kind) and hasattr(kind, "__pydantic_fields__"):
             try:
                 return _validated(payload, annotation, field)
@@ -186,10 +194,26 @@ class Converter:
             need(isinstance(value, str) and (len(value) == len("2030-01-01")) == (kind is date), "of that type")
         return _validated(payload, written if get_origin(written) is Annotated else annotation, field)
 
+    def _choose_once(self, payload: Payload, choices: tuple[Any, ...], field: str, is_trial: bool) -> Any:
+        """Each choice of a recursive union converts the same members, which would double the work at each level."""
+        if not isinstance(payload.json, dict | list):
+            return self._choose(payload, choices, field, is_trial)
+        key = (id(payload.json), id(payload.types), payload.unannotated, is_trial, *map(id, choices))
+        if key not in payload.memo:
+            try:
+                payload.memo[key] = self._choose(payload, choices, field, is_trial), None, payload.json, choices
+            except InvalidRequest as error:
+                payload.memo[key] = None, (type(error), str(error)), payload.json, choices
+        value, refusal, *_ = payload.memo[key]
+        if refusal:
+            raise refusal[0](refusal[1])
+        return value
+
     def _choose(self, payload: Payload, choices: tuple[Any, ...], field: str, is_trial: bool) -> Any:
         """Prefers the member that gives the value as it was sent, then the first plain one, then the first other."""
         if payload.json is None and type(None) in choices:
             return None
+        choices = tuple(each for each in choices if type(self._bare(each)) is not sentinel)  # It is never sent.
         own = [each for each in choices if is_instance(payload, self._bare(each))]
         if own := own or [each for each in choices if _subclasses_for(payload, self._bare(each))]:
             choices = tuple(own)
@@ -200,7 +224,7 @@ class Converter:
             try:
                 fitting.append(self._convert(payload, choice, field, True))
             except InvalidRequest as error:
-                errors[id(choice)] = error
+                errors[id(choice)] = type(error), str(error)
                 continue
             if payload.types is None or is_same(payload.where("json").value(field), fitting[-1]):
                 return fitting[-1]
@@ -210,9 +234,9 @@ class Converter:
             try:
                 return self._convert(payload, choice, field, False)
             except InvalidRequest as error:
-                errors[id(choice)] = error
-        kind = UnknownClass if UnknownClass in map(type, errors.values()) else InvalidRequest
-        raise kind("; ".join(map(str, errors.values())))
+                errors[id(choice)] = type(error), str(error)
+        kind = UnknownClass if any(each is UnknownClass for each, _ in errors.values()) else InvalidRequest
+        raise kind("; ".join(dict.fromkeys(why for _, why in errors.values()))[:_MESSAGE_LENGTH_MAX])
 
     def _key(self, key: Payload, annotation: Any, field: str) -> Any:
         field, kind = f"a key of {field}", self._bare(annotation)
@@ -229,6 +253,18 @@ class Converter:
         if kind not in self._fields:
             self._fields[kind] = field_types(kind, self._names)
         return {name: _filled(each, annotation) for name, each in self._fields[kind].items()}
+
+    def _extra_items(self, annotation: Any) -> Any:
+        """Returns the type of the fields that a record doesn't declare. Only a `TypedDict` can limit it."""
+        kind = get_origin(annotation) or annotation
+        if not _is_typed_dict(kind):
+            return Any
+        if getattr(kind, "__closed__", None):
+            return typing.Never
+        if (written := getattr(kind, "__extra_items__", typing.NoExtraItems)) is not typing.NoExtraItems:
+            return _filled(evaluated(written, kind, self._names), annotation)
+        inherited = (self._extra_items(_filled(each, annotation)) for each in getattr(kind, "__orig_bases__", ()))
+        return next((each for each in inherited if each is not Any), Any)
 
     def _bare(self, annotation: Any, rules: list[Any] | None = None) -> Any:
         """Removes aliases, `NewType`, and wrappers such as `Annotated`, whose metadata it adds to `rules`."""
@@ -286,6 +322,26 @@ def _subclasses_for(payload: Payload, annotation: Any) -> list[type]:
     return list(found.values())
 
 
+def _mapping(kind: Any, entries: list[tuple[Any, Any]]) -> Any:
+    check_hashes([key for key, _ in entries])
+    return kind(dict(entries))
+
+
+def _collection(kind: Any, members: list[Any], payload: Payload) -> Any:
+    if kind is deque:
+        return deque(members, *payload.details("deque") or ())
+    if kind not in (set, frozenset):
+        return kind(members)
+    try:
+        check_hashes(members)
+        made = kind(members)
+    except TypeError as error:
+        raise TypeError(f"{error}, so {SET_REMEDY}") from None
+    if len(made) < len(members) and payload.details("Set") is not None:
+        raise ValueError(f"some of its members are equal in Python, so {SET_REMEDY}")
+    return made
+
+
 def _record(kind: Any, given: dict[str, Any], payload: Payload) -> Any:
     if not _is_dataclass(kind):
         return kind(**given)
@@ -335,8 +391,8 @@ def _has_json(value: Any, expected: Any) -> bool:
 
 
 def _validated(payload: Payload, annotation: Any, field: str) -> Any:
-    if annotation is bytearray:
-        return bytearray(_validated(payload, bytes, field))
+    if annotation in (bytearray, memoryview):
+        return annotation(_validated(payload, bytes, field))
     if annotation is Decimal and payload.json in ("NaN", "Infinity", "-Infinity"):  # pydantic would refuse it.
         return Decimal(payload.json)
     if (adapter := _adapter(annotation)) is not None:

@@ -10,6 +10,8 @@ import socket
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from .._answer_json import without_deep_parts
+
 
 class Sockets(NamedTuple):
     runs: socket.socket
@@ -19,7 +21,10 @@ class Sockets(NamedTuple):
 
 
 def pack(*message: object) -> bytes:
-    data = pickle.dumps(message)
+    try:
+        data = pickle.dumps(message)
+    except RecursionError:
+        data = pickle.dumps(tuple(map(without_deep_parts, message)))
     return len(data).to_bytes(4, "big") + data
 
 
