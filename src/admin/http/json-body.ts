@@ -55,7 +55,9 @@ export function* parseJsonBody(json: Buffer | string, what: string): Sliced<unkn
     for (const { path, payload } of payloads) holderOf(path)[path.at(-1)!] = payload;
     for (const { path, payload } of payloads) {
       const name = typedFields.get(path.at(-1)!);
-      if (name !== undefined && (yield* addTypes(holderOf(path), name, payload))) delete holderOf(path)[path.at(-1)!];
+      // Of a repeated key, only the last types are applied.
+      if (name === undefined || holderOf(path)[path.at(-1)!] !== payload) continue;
+      if (yield* addTypes(holderOf(path), name, payload)) delete holderOf(path)[path.at(-1)!];
     }
     return body;
   } catch (error) {

@@ -15,7 +15,7 @@ export function matchedItems(before: readonly unknown[], now: readonly unknown[]
   const owners = new Map<string, number>();
   const fieldsOf = (item: unknown): string[] =>
     typeof item === 'object' && item !== null
-      ? Object.entries(item).map(([key, value]) => `${ids.of(value)} ${key}`)
+      ? Object.entries(item).map(([key, value]) => `${ids.of(value)} ${ids.of(key)}`)
       : [];
   for (const [index, item] of before.entries()) {
     for (const field of fieldsOf(item)) owners.set(field, owners.has(field) ? none : index);

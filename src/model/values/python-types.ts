@@ -67,7 +67,18 @@ function isHashable(json: unknown, types: unknown): boolean {
   if (typeof json !== 'object' || json === null) return true;
   const name = nameOf(types);
   if (name === 'tuple') return areHashable(json, Array.isArray(types) ? types[1] : null);
+  if (name === 'frozendict') return hasHashableValues(json, Array.isArray(types) ? types[1] : null);
   return ['frozenset', 'bytes', 'model', 'dataclass', 'object'].includes(name as string);
+}
+
+/** `types` are those of a dict. */
+function hasHashableValues(json: object, types: unknown): boolean {
+  const inner: unknown = Array.isArray(types) ? types[1] : types;
+  if (!Array.isArray(json)) {
+    return Object.entries(json).every(([key, field]) => isHashable(field, isRecord(inner) ? inner[key] : null));
+  }
+  const typesAt = itemTypes(inner);
+  return json.every((pair, index) => isHashable(pair[1], itemTypes(typesAt(index))(1)));
 }
 
 /** Node.js skips other characters and fields. */
@@ -76,12 +87,13 @@ function isBase64(json: unknown): boolean {
   return typeof text === 'string' && /^[A-Za-z\d+/]*={0,2}$/.test(text);
 }
 
-function fitsKey(key: string, types: unknown): boolean {
+/** Returns the check for a key with these types. */
+function keyCheck(types: unknown): (key: string) => boolean {
   const name = nameOf(types);
-  if (textChecks.has(name)) return fitsText(name, key);
-  if (name === 'literal') return /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/.test(key);
-  if (name === 'number') return /^(?:NaN|-?Infinity)$/.test(key);
-  return !Array.isArray(types) || fitsKey(key, types[1]);
+  if (textChecks.has(name)) return textChecks.get(name)!;
+  if (name === 'literal') return (key) => /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/.test(key);
+  if (name === 'number') return (key) => /^(?:NaN|-?Infinity)$/.test(key);
+  return Array.isArray(types) ? keyCheck(types[1]) : () => true;
 }
 
 /** The types of the keys are the same for all, or else are given by key. A key that doesn't fit becomes a string. */
@@ -89,7 +101,7 @@ const keys: Check = ({ json }, [types]) => {
   if (!isRecord(json)) return false;
   const typesOf = (key: string): unknown => (isRecord(types) ? (Object.hasOwn(types, key) ? types[key] : null) : types);
   const all = Object.keys(json);
-  const fitting = all.filter((key) => fitsKey(key, typesOf(key)));
+  const fitting = all.filter(isRecord(types) ? (key) => keyCheck(typesOf(key))(key) : keyCheck(types));
   return [fitting.length === all.length ? types : Object.fromEntries(fitting.map((key) => [key, typesOf(key)]))];
 };
 
@@ -141,6 +153,7 @@ const checks = new Map<unknown, Check>([
   ...Object.entries({
     set: isSet,
     frozenset: isSet,
+    frozendict: isDict,
     OrderedDict: isDict,
     Counter: isDict,
     defaultdict: isDict,

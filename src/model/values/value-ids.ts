@@ -1,3 +1,8 @@
+import { hash } from 'node:crypto';
+
+/** V8 hashes a string of 16 KiB or more by its length, so a map would compare all strings of one length. */
+const keyLengthMax = 10_000;
+
 /** Numbers parsed JSON, so that equal values have the same number. The order of an object's fields doesn't count. */
 export class ValueIds {
   readonly #byText = new Map<string, number>();
@@ -17,7 +22,8 @@ export class ValueIds {
   }
 
   #ofText(text: string): number {
-    if (!this.#byText.has(text)) this.#byText.set(text, this.#byText.size);
-    return this.#byText.get(text)!;
+    const key = text.length > keyLengthMax ? `#${hash('sha256', Buffer.from(text, 'utf16le'))}` : text;
+    if (!this.#byText.has(key)) this.#byText.set(key, this.#byText.size);
+    return this.#byText.get(key)!;
   }
 }

@@ -80,6 +80,9 @@ const edits: Record<string, Row> = {
   'a list in a set': [[1], 'set', [1, [2]], null],
   'a tuple in a set': [[[1]], ['set', { '*': 'tuple' }], [[1], [2]], ['set', { '*': 'tuple' }]],
   'a key that is no number': [{ 1: 0 }, ['keys', null, 'literal'], { 1: 0, x: 0 }, ['keys', null, { 1: 'literal' }]],
+  'a frozendict to a list': [[{}, {}], { '*': 'frozendict' }, [{ a: 1 }, []], { 0: 'frozendict' }],
+  'a frozendict in a set': [[{ a: 1 }], ['set', { '*': 'frozendict' }], [{ a: 2 }], ['set', { '*': 'frozendict' }]],
+  'a list in a frozendict in a set': [[{ a: 1 }], ['set', { '*': 'frozendict' }], [{ a: [] }], { '*': 'frozendict' }],
   'a deque beyond its limit': [[1], ['deque', null, 1], [1, 2], 'deque'],
   'a field that was unset': [{ a: 1, b: 1 }, { a: 'unset', b: 'unset' }, { a: 2, b: 1 }, { b: 'unset' }],
   'a field that a model had not set': [
