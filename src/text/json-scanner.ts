@@ -1,6 +1,7 @@
 /** Checks JSON and finds its values without building them. Parsed, 64 MiB of `[{},{},…]` would take gigabytes. */
 
 import { setImmediate } from 'node:timers/promises';
+import { integerDigitsMax } from '../base/limits.js';
 import type { Sliced } from '../base/sliced.js';
 
 /** Lets the event loop run at each pause. A scheduler in this process would lose its shards if it stood still. */
@@ -25,6 +26,8 @@ export interface Findings {
   readonly hasEscapes: boolean;
   /** An object may have a key twice, or the nesting may be too deep for a recursive parser. Only parsing can tell. */
   readonly isDoubtful: boolean;
+  /** An integer has more than `integerDigitsMax` digits. */
+  readonly hasLongInteger: boolean;
 }
 
 const sliceBytes = 256 * 1024;
@@ -63,6 +66,7 @@ export class JsonScanner {
   #spaceAt = -1;
   #escapeAt = -1;
   #doubtAt = -1;
+  #longIntegerAt = -1;
   /** The hashes of the keys of all open objects, up to `#keyCount`. */
   readonly #keyHashes: number[] = [];
   #keyCount = 0;
@@ -108,6 +112,7 @@ export class JsonScanner {
       hasSpace: this.#spaceAt >= start,
       hasEscapes: this.#escapeAt >= start,
       isDoubtful: this.#doubtAt >= start,
+      hasLongInteger: this.#longIntegerAt >= start,
     };
   }
 
@@ -240,12 +245,15 @@ export class JsonScanner {
     const bytes = this.#bytes;
     let at = this.at;
     if (bytes[at] === minus) at++;
+    const start = at;
     at = bytes[at] === zero ? at + 1 : this.#afterDigits(at, 'a value');
+    const integerEnd = at;
     if (bytes[at] === dot) at = this.#afterDigits(at + 1, 'a digit');
     if (bytes[at] === lowerE || bytes[at] === upperE) {
       at++;
       at = this.#afterDigits(bytes[at] === minus || bytes[at] === plus ? at + 1 : at, 'a digit');
     }
+    if (at - start > integerDigitsMax && at === integerEnd) this.#longIntegerAt = start;
     this.at = at;
   }
 

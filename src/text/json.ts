@@ -15,6 +15,7 @@ import { InputError } from './input-error.js';
 import { tooDeep, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
 import { scanJson } from './json-scanner.js';
 import { spelledPieces, UnparsedJson } from './json-writer.js';
+import { hasLongInteger, tooManyDigits } from './long-integers.js';
 import { parsePath } from './paths.js';
 import { readTextFile } from './text-file.js';
 import { undamaged } from './typed-text.js';
@@ -144,7 +145,9 @@ export function checkedJson(text: string, where: string): Uint8Array {
     }
     throw new InputError(`${where}it is not JSON: ${message} (${place}); ${remedy(json, position, where)}.`);
   }
-  return asEncoded(Buffer.from(json));
+  const bytes = Buffer.from(json);
+  if (hasLongInteger(bytes)) throw new InputError(`${where}it ${tooManyDigits}.`);
+  return asEncoded(bytes);
 }
 
 function remedy(json: string, position: number, where: string): string {

@@ -9,6 +9,8 @@ import { bodyValue, hasUnsafe, jsonText, losslessValue, parsedBytesMax } from '.
 import { type Findings, JsonScanner } from './json-scanner.js';
 import { Compactor } from './json-writer.js';
 
+type Spelling = Omit<Findings, 'hasLongInteger'>;
+
 /** Up to this size, JSON is tidied. */
 const tidiedBytesMax = 1024 * 1024;
 /** Up to this size, a second scan costs less than an entry in `checked`. */
@@ -27,7 +29,7 @@ export class RawJson {
   readonly #isDoubtful: boolean;
 
   /** `bytes` must be valid JSON in UTF-8. `findings` come from their scan, if there was one. */
-  constructor(bytes: Buffer, findings: Findings = unscanned(bytes)) {
+  constructor(bytes: Buffer, findings: Spelling = unscanned(bytes)) {
     this.bytes = bytes.length > tidiedBytesMax ? bytes : tidied(bytes, findings);
     this.#isDoubtful = findings.isDoubtful;
     if (bytes.length > tidiedBytesMax) checked.set(bytes, this);
@@ -46,14 +48,14 @@ export class RawJson {
 }
 
 /** Removes whitespace, and escapes strings as `jsonText` does, so that searches and comparisons depend on neither. */
-function tidied(bytes: Buffer, { hasSpace, hasEscapes }: Findings): Buffer {
+function tidied(bytes: Buffer, { hasSpace, hasEscapes }: Spelling): Buffer {
   const compact = hasSpace ? new Compactor().next(bytes) : bytes;
   if (!hasEscapes && !hasUnsafe(compact)) return compact;
   const tidy = (part: string): string => (/\\[u/]|[^ -~]/.test(part) ? jsonText(JSON.parse(part)) : part);
   return Buffer.from(compact.toString().replace(strings, tidy));
 }
 
-const unscanned = (bytes: Buffer): Findings => ({ hasSpace: true, hasEscapes: bytes.includes(0x5c), isDoubtful: true });
+const unscanned = (bytes: Buffer): Spelling => ({ hasSpace: true, hasEscapes: bytes.includes(0x5c), isDoubtful: true });
 
 /** Returns JSON without parsing it: null for no bytes, and undefined for bytes that are not JSON. */
 export function rawJson(body: Uint8Array): object | null | undefined {

@@ -6,7 +6,8 @@ import { payloadBytesMax } from '../../model/artifact-limits.js';
 import { asEncoded } from '../../model/values/encoded.js';
 import { bytesTypes } from '../../model/values/trailer.js';
 import { parsedBytesMax } from '../../text/json.js';
-import { JsonScanner } from '../../text/json-scanner.js';
+import { type Findings, JsonScanner } from '../../text/json-scanner.js';
+import { tooManyDigits } from '../../text/long-integers.js';
 import { checkedBytes, payloadOfJson } from '../../text/payload-fields.js';
 import { RawJson } from '../../text/raw-json.js';
 import type { ControlClient } from '../operations/control-client.js';
@@ -17,12 +18,30 @@ const nullJson = Buffer.from('null');
 export class GivenPayload extends RawJson {
   /** JSON text. Empty if the body has null for the types, and undefined if it has no such field. */
   types: string | undefined;
+  readonly hasLongInteger: boolean;
+
+  /** Without `findings`, `bytes` must have no long integer. */
+  constructor(bytes: Buffer, findings?: Findings) {
+    super(bytes, findings);
+    this.hasLongInteger = findings?.hasLongInteger ?? false;
+  }
 }
 
-/** Returns the payload of the field `name`, marked as encoded. It is empty for a field that is absent. */
+/** Returns the error for a field whose payload has an integer with too many digits. */
+export function longIntegerIn(name: string, given: unknown): TaskdError | undefined {
+  if (!(given instanceof GivenPayload && given.hasLongInteger)) return undefined;
+  return new TaskdError(ErrorCode.TOO_LARGE, `the field ${name} ${tooManyDigits}`);
+}
+
+/**
+ * Returns the payload of the field `name`, marked as encoded. It is empty for a field that is absent. A long integer is
+ * refused here and not with the body, so that the other items of a request are not affected.
+ */
 export function payloadIn(name: 'arguments' | 'result' | 'value' | 'items', given: unknown): Uint8Array {
   if (given === undefined) return asEncoded(new Uint8Array(0));
   if (given === null) return asEncoded(nullJson);
+  const refusal = longIntegerIn(name, given);
+  if (refusal !== undefined) throw refusal;
   const { bytes, types = '' } = given as GivenPayload;
   return payloadOfJson(name, bytes, types);
 }
@@ -40,7 +59,7 @@ export async function keepTypes(
   find: FindOriginal,
 ): Promise<void> {
   const given = body?.arguments;
-  if (!(given instanceof GivenPayload)) return;
+  if (!(given instanceof GivenPayload) || given.hasLongInteger) return;
   given.types = await editedTypes(client, find, { json: given.bytes, types: given.types }, parsedBytesMax);
   if (given.types === '' && given.bytes.equals(nullJson)) body!.arguments = null;
 }

@@ -21,6 +21,7 @@ import type { Address } from '../../runtime/net.js';
 import { admitBody, createHttpServer } from '../../runtime/node/http-server.js';
 import { InputError } from '../../text/input-error.js';
 import { jsonText, losslessValue } from '../../text/json.js';
+import { hasLongInteger, tooManyDigits } from '../../text/long-integers.js';
 import { readTextFile } from '../../text/text-file.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
@@ -203,8 +204,9 @@ function reportOf(json: string): Report | string {
     return '"final" and "retryAfterMs" are allowed only with "error"; "result" is allowed only without "error"';
   }
   if (error == null) {
-    const outcome = taskd.Outcome.OUTCOME_SUCCEEDED;
-    return { outcome, result: result === undefined ? null : Buffer.from(jsonText(result)) };
+    const bytes = result === undefined ? null : Buffer.from(jsonText(result));
+    if (bytes !== null && hasLongInteger(bytes)) return `"result" ${tooManyDigits}`;
+    return { outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result: bytes };
   }
   return {
     outcome: taskd.Outcome.OUTCOME_FAILED,

@@ -4,6 +4,7 @@ import { mapItemsMax } from '../../model/policy-rules.js';
 import { asEncoded } from '../../model/values/encoded.js';
 import { InputError } from '../../text/input-error.js';
 import { checkedJson } from '../../text/json.js';
+import { hasLongInteger, tooManyDigits } from '../../text/long-integers.js';
 import { inputName, readTextFile } from '../../text/text-file.js';
 
 const bytesMax = 256 * 1024 * 1024;
@@ -22,7 +23,9 @@ export function parseItemFile(text: string, path: string): Uint8Array[] {
   if (isArray && !isJson(trimmed)) checkedJson(text, `${path}: `);
   const items: Uint8Array[] = [];
   for (const item of isArray ? elementsOf(trimmed) : linesOf(text, path)) {
-    if (items.push(asEncoded(Buffer.from(item))) > mapItemsMax) {
+    const bytes = Buffer.from(item);
+    if (hasLongInteger(bytes)) throw new InputError(`${path}: item ${items.length + 1} ${tooManyDigits}`);
+    if (items.push(asEncoded(bytes)) > mapItemsMax) {
       throw new InputError(`${path} has more than ${mapItemsMax} items, which is the limit: split it`);
     }
   }

@@ -11,7 +11,7 @@ import { Restart } from '../../../worker/attempts/restart.js';
 import { placementOf } from '../../../worker/placement.js';
 import { type AcceptedJson, accepted } from '../accepted-shape.js';
 import { type ErrorFields, errorCopyOf, errorFields } from '../error-fields.js';
-import { payloadIn } from '../given-payload.js';
+import { longIntegerIn, payloadIn } from '../given-payload.js';
 import type { FailureFacts } from '../http-steps.js';
 import type { HttpFailure, HttpSuccess } from '../http-worker.js';
 import { runsAtOnceMax, silentMsMax } from '../http-workers.js';
@@ -107,6 +107,9 @@ const report: z.ZodType<ReportBody> = namedObject('Report', {
   ...throttleFields,
 });
 
+const longIntegerOf = (body: ReportBody): Error | undefined =>
+  longIntegerIn('result', body.result) ?? longIntegerIn('arguments', body.arguments);
+
 function endOf(body: ReportBody): HttpSuccess | HttpFailure {
   const { result, error, errorFields, final = false, refusesArguments, retryAfterMs, traceparent, restart } = body;
   const unreadWaits = body.unreadWaits ?? undefined;
@@ -133,6 +136,9 @@ function endOf(body: ReportBody): HttpSuccess | HttpFailure {
       throttle,
     };
   if (error == null && !final && retryAfterMs === undefined) {
+    // Another attempt would return the same value, and an error would refuse the other reports of an exchange.
+    const refusal = longIntegerOf(body);
+    if (refusal !== undefined) return { error: refusal.message, isFinal: true, traceparent, retryAfterMs };
     if (restart) return { result: new Restart(payloadIn('arguments', body.arguments)), unreadWaits };
     const encoded = payloadIn('result', result);
     return unreadWaits === undefined ? encoded : { result: encoded, unreadWaits };
@@ -393,6 +399,9 @@ export const workerRoutes: readonly Route[] = [
         worker.accept(body.leaseToken, body.accepted);
         worker.noteRefusal(body.leaseToken, body.refusedStep);
         await ('error' in end ? worker.failed(body.leaseToken, end) : worker.succeeded(body.leaseToken, end));
+        const refusal = longIntegerOf(body);
+        if (refusal !== undefined)
+          throw new HttpProblem(413, 'TOO_LARGE', `the run has failed, because ${refusal.message}`);
       }),
   }),
   route({
