@@ -1,6 +1,7 @@
 /**
- * Random values pass between Node.js and Python with all their content, and bytes and large integers keep their type.
- * Each side describes values in the same plain JSON. clients/python/tests/between_languages.py is the other side.
+ * Random values pass between Node.js and Python with all their content, and bytes, large integers, instants and sets keep
+ * their type. Each side describes values in the same plain JSON.
+ * clients/python/tests/between_languages.py is the other side.
  */
 import { deepStrictEqual } from 'node:assert';
 import { spawn } from 'node:child_process';
@@ -32,6 +33,8 @@ function seen(value: unknown): unknown {
   if (typeof value === 'number') return number(value);
   if (typeof value !== 'object' || value === null) return value ?? null;
   if (Buffer.isBuffer(value)) return `bytes ${value.toString('hex')}`;
+  if (value instanceof Date) return `instant ${value.getTime()}`;
+  if (value instanceof Set) return { set: Array.from(value, seen) };
   return Array.isArray(value) ? value.map(seen) : fields(Object.entries(value), seen);
 }
 
@@ -39,7 +42,8 @@ function seen(value: unknown): unknown {
 function content(value: unknown): unknown {
   if (typeof value === 'bigint' || Number.isInteger(value)) return `integer ${BigInt(value as number)}`;
   if (typeof value !== 'object' || value === null) return seen(value);
-  if (value instanceof Date) return seen(value.toISOString());
+  if (value instanceof Date) return /^(?!0000)\d/.test(value.toISOString()) ? seen(value) : 'lost';
+  if (value instanceof Set) return setContent(Array.from(value, content));
   if (value instanceof URL || value instanceof RegExp) return seen(String(value));
   if (value instanceof Uint8Array || value instanceof ArrayBuffer) return seen(Buffer.from(value as Uint8Array));
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, content);
@@ -50,7 +54,27 @@ function content(value: unknown): unknown {
   );
 }
 
-const values = await fc.sample(carriedValue, { numRuns: cases(150) });
+/** A set of Python holds no list or dict, and takes `true` for 1. */
+function setContent(members: unknown[]): unknown {
+  const isHashable = members.every((each) => each === null || (typeof each !== 'object' && each !== 'lost'));
+  const distinct = new Set(members.map((each) => (typeof each === 'boolean' ? `integer ${Number(each)}` : each)));
+  return isHashable && distinct.size === members.length ? { set: members } : 'lost';
+}
+
+/** The order of a set's members doesn't count. */
+const ordered = (description: unknown): unknown =>
+  JSON.parse(JSON.stringify(description), (key, each) =>
+    key === 'set' ? each.map((member: unknown) => JSON.stringify(member)).sort() : each,
+  );
+
+const same = (got: unknown, wanted: unknown): void => deepStrictEqual(ordered(got), ordered(wanted));
+
+const values = [
+  Array.from({ length: 20 }, (_, day) => ({ [`day ${day}`]: new Date(day * 86_400_001) })),
+  new Set(['a', 1, 2n ** 70n, null, new Date(-1)]),
+  new Set([1, true]),
+  ...(await fc.sample(carriedValue, { numRuns: cases(150) })),
+];
 
 const describe = async ({ value }: { value: unknown }, { waitFor }: TaskContext): Promise<object> => ({
   arguments: seen(value),
@@ -105,9 +129,9 @@ async function exchange(seed: number): Promise<void> {
   const read = Object.fromEntries(Object.entries(got).map(([way, each]) => [way, seen(each)]));
   const onEachWay = (all: unknown): object =>
     Object.fromEntries(['arguments', 'signal', 'reply', 'result', 'status', 'output'].map((way) => [way, all]));
-  deepStrictEqual({ seed, ...other.inNode, ...read }, { seed, ...onEachWay(other.sent) });
+  same({ seed, ...other.inNode, ...read }, { seed, ...onEachWay(other.sent) });
   const described = (await resultOf(describing.id)) as object;
-  deepStrictEqual({ seed, ...described, ...other.inPython }, { seed, ...onEachWay(content(value)) });
+  same({ seed, ...described, ...other.inPython }, { seed, ...onEachWay(content(value)) });
 }
 
 t.test('random values take each way in both directions', async (t) => {

@@ -6,14 +6,14 @@ import random
 import struct
 import sys
 from collections import deque
-from datetime import date, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 import pydantic
 from random_values import random_value
 
 import taskd
-from taskd._packing import pack
+from taskd._payloads import Lost
 
 client, worker = taskd.Client(sys.argv[1]), taskd.Worker("python", url=sys.argv[1])
 
@@ -24,8 +24,18 @@ def number(value: float) -> str:
     return f"number {struct.pack('>d', value).hex()}"
 
 
+def instant(value: datetime) -> str:
+    return f"instant {(value - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(milliseconds=1)}"
+
+
 def seen(value: Any) -> Any:
     """Describes a value from Node.js. JSON doesn't tell 1 from 1.0."""
+    if isinstance(value, Lost):
+        return "lost"
+    if isinstance(value, datetime):
+        return instant(value)
+    if isinstance(value, set):
+        return {"set": list(map(seen, value))}
     if isinstance(value, dict):
         return {f"key {key}": seen(each) for key, each in value.items()}
     if isinstance(value, list):
@@ -48,7 +58,9 @@ def plain(value: Any) -> Any:
 def content(value: Any) -> Any:
     """Describes what Node.js must get for a value."""
     if isinstance(value, set | frozenset):
-        return list(map(content, sorted(value, key=lambda it: (repr(pack(it).json), repr(pack(it).types)))))
+        return {"set": [content(0 if type(each) is float and each == 0 else each) for each in value]}  # It has no -0.
+    if isinstance(value, datetime) and value.tzinfo:
+        return instant(value)
     if isinstance(value, list | tuple | deque):
         return list(map(content, value))
     if isinstance(value, dict):

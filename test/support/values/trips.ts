@@ -19,6 +19,7 @@ export interface Row {
   readonly unlisted?: string;
   readonly needsAnnotation?: boolean;
   readonly arrivesInResults?: boolean;
+  readonly isLostInPython?: boolean;
   readonly cannotArrive?: boolean;
   readonly lostField?: string;
 }
