@@ -1,6 +1,6 @@
 /**
- * Random values pass between Node.js and Python with all their content, and bytes, large integers, instants and sets keep
- * their type. Each side describes values in the same plain JSON.
+ * Random values pass between Node.js and Python with all their content, and bytes, large integers, instants and sets
+ * keep their type. Each side describes values in the same plain JSON.
  * clients/python/tests/between_languages.py is the other side.
  */
 import { deepStrictEqual } from 'node:assert';

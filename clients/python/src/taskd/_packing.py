@@ -291,8 +291,9 @@ class Packer:
             fields = {name: getattr(record, name) for name in fields_of(record)}
         except Exception as error:
             return self._unreadable(record, error)
-        sent = (each for each in fields.items() if not _is_left_out(record, *each))
-        values, types = self._members(sent, ".{}")
+        if sentinel in map(type, fields.values()):
+            fields = {name: each for name, each in fields.items() if not _is_left_out(record, name, each)}
+        values, types = self._members(fields.items(), ".{}")
         made: dict[str, Any] = {}
         if attributes := attributes_of(record):
             with contextlib.suppress(Exception):  # Then the receiver can't make them either.

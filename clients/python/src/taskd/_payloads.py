@@ -196,14 +196,12 @@ class Payload:
 
     def details(self, *names: str) -> list[Any] | None:
         """Returns the details of the outermost type that has one of these names."""
-        if not isinstance(self.types, list):
-            return [] if self.types in names else None
-        for types in layers(self.types):
-            if types in names:
-                return []
-            if isinstance(types, list) and len(types) > 1 and types[0] in names:
+        types, names_left = self.types, NAMES_MAX
+        while isinstance(types, list) and len(types) > 1 and names_left:
+            if types[0] in names:
                 return types[2:LENGTH_MAX]
-        return None
+            types, names_left = types[1], names_left - 1
+        return [] if types in names else None
 
     @property
     def class_name(self) -> object:

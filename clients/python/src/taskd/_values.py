@@ -60,8 +60,9 @@ class Converter:
 
     def convert(self, payload: Payload, annotation: Any, field: str) -> Any:
         converter = self if (kind := substitute.get()) is None else kind(self._names)
+        if isinstance(payload.json, dict | list):  # The memo is for one conversion.
+            payload = Payload(payload.json, payload.types, payload.unannotated)
         try:
-            payload = Payload(payload.json, payload.types, payload.unannotated)  # Its memo is for this conversion.
             return converter._convert(payload, annotation, field, False)
         except RecursionError:
             raise InvalidRequest(f"{field} is nested too deeply: flatten it") from None
@@ -213,7 +214,7 @@ class Converter:
         """Prefers the member that gives the value as it was sent, then the first plain one, then the first other."""
         if payload.json is None and type(None) in choices:
             return None
-        choices = tuple(each for each in choices if type(self._bare(each)) is not sentinel)  # It is never sent.
+        choices = tuple(each for each in choices if type(each) is not sentinel)  # It is never sent.
         own = [each for each in choices if is_instance(payload, self._bare(each))]
         if own := own or [each for each in choices if _subclasses_for(payload, self._bare(each))]:
             choices = tuple(own)
