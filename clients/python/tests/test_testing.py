@@ -91,17 +91,17 @@ def refuse() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fail", "kind", "read", "tries"),
+    ("fail", "kind", "read"),
     [
-        (lambda: Path("/no/file").read_text(), FileNotFoundError, lambda e: (e.errno, e.filename), 1),
-        (lambda: json.loads("{"), json.JSONDecodeError, lambda e: e.pos, 1),
-        (lambda: b"\xff".decode(), UnicodeDecodeError, lambda e: e.args, 1),
-        (lambda: __import__("absent"), ImportError, lambda e: e.name, 1),
-        (refuse, StatusError, lambda e: (e.response.status_code, e.response.json()), 1),
-        (lambda: pydantic.TypeAdapter(int).validate_python("x"), pydantic.ValidationError, lambda e: e.errors(), 2),
+        (lambda: Path("/no/file").read_text(), FileNotFoundError, lambda e: (e.errno, e.filename)),
+        (lambda: json.loads("{"), json.JSONDecodeError, lambda e: e.pos),
+        (lambda: b"\xff".decode(), UnicodeDecodeError, lambda e: e.args),
+        (lambda: __import__("absent"), ImportError, lambda e: e.name),
+        (refuse, StatusError, lambda e: (e.response.status_code, e.response.json())),
+        (lambda: pydantic.TypeAdapter(int).validate_python("x"), pydantic.ValidationError, lambda e: e.errors()),
     ],
 )
-def test_each_execution_catches_the_same(fail: Any, kind: type[Exception], read: Any, tries: int) -> None:
+def test_each_execution_catches_the_same(fail: Any, kind: type[Exception], read: Any) -> None:
     seen, keys = [], []
 
     def work(key: str) -> None:
@@ -116,7 +116,7 @@ def test_each_execution_catches_the_same(fail: Any, kind: type[Exception], read:
         ctx.sleep("day", 86_400)
 
     run_processor(flow)
-    assert (seen, len(keys)) == ([seen[0]] * 2, tries)
+    assert (seen, len(keys)) == ([seen[0]] * 2, 1)
 
 
 def test_a_class_of_the_processor_itself() -> None:

@@ -197,7 +197,8 @@ FINAL = (NonRetryable, StepCancelled, StepFailed, WaitTimeout, InvalidRequest)
 
 def mark_stored(error: Exception, step: str) -> Exception:
     """Marks the error of a step that no further attempt would try again."""
-    vars(error)["_taskd_step"] = step
+    for each in leaves_of(error):
+        vars(each)["_taskd_step"] = step
     return error
 
 
@@ -231,12 +232,21 @@ def is_final(error: BaseException | None) -> bool:
 
 def cause_of(error: BaseException | None) -> BaseException | None:
     """Returns the error that decides: of an exception group, a final one first, and `Cancelled` last."""
-    return max(map(cause_of, error.exceptions), key=_weight) if isinstance(error, BaseExceptionGroup) else error
+    return max(leaves_of(error), key=_weight) if isinstance(error, BaseExceptionGroup) else error
 
 
-def _weight(error: BaseException | None) -> list[bool]:
-    is_throttle = throttled_in(error) is not None
-    return [is_final(error), is_throttle, isinstance(error, RetryAfter), not isinstance(error, Cancelled)]
+def leaves_of(error: BaseException) -> list[BaseException]:
+    """Returns the members of an exception group at any depth, or else the error. `except*` regroups these."""
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for each in error.exceptions for leaf in leaves_of(each)]
+    return [error]
+
+
+def _weight(error: BaseException) -> list[float]:
+    is_throttle, is_retry_after = throttled_in(error) is not None, isinstance(error, RetryAfter)
+    delay = error.delay if isinstance(error, RetryAfter) else None
+    seconds = delay.total_seconds() if isinstance(delay, timedelta) else delay if isinstance(delay, int | float) else 0
+    return [is_final(error), is_throttle, is_retry_after, seconds, not isinstance(error, Cancelled)]
 
 
 def throttled_in(error: BaseException | None) -> Throttled | None:

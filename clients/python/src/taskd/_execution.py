@@ -5,13 +5,14 @@ import concurrent.futures
 import contextlib
 import contextvars
 import inspect
-import traceback
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, cast
 
 from . import _sentry
 from ._context import AsyncContext, Context
-from ._error_fields import class_path, error_fields
+from ._error_classes import class_path
+from ._error_fields import error_fields
+from ._error_text import error_text
 from ._errors import (
     Cancelled,
     Interrupted,
@@ -41,7 +42,6 @@ from ._threads import Job
 from ._throttle import Throttle, scope_of
 from ._undoing_calls import undo_async, undo_plain
 
-_ERROR_LENGTH_MAX = 4_000
 STOP_GRACE = 10.0
 _HAND_BACK_GRACE = 1.0
 
@@ -141,9 +141,15 @@ def perform_here(
 
 def _call_plain(call: Call, middleware: Sequence[Middleware]) -> Outcome:
     def to_fit() -> Any:
-        result = around(middleware, call.contexts, lambda: _plain_to_end(call))
+        context = cast(Context, call.contexts[0])
+        try:
+            result = around(middleware, call.contexts, lambda: _plain_to_end(call))
+        except Exception:
+            if call.may_have_missed_error:
+                context._on_loop(call.journals[0].fitted())
+            raise
         if call.may_lack_steps:
-            cast(Context, call.contexts[0])._on_loop(call.journals[0].fitted())
+            context._on_loop(call.journals[0].fitted())
         return result
 
     return _outcome(call.lease, to_fit)
@@ -197,7 +203,12 @@ async def _call_async(call: Call, middleware: Sequence[Middleware], start: Calla
         await call.journals[0].wind_up(None)
         return result
 
-    result = await around_async(middleware, call.contexts, to_end)
+    try:
+        result = await around_async(middleware, call.contexts, to_end)
+    except Exception:
+        if call.may_have_missed_error:
+            await call.journals[0].fitted()
+        raise
     if call.may_lack_steps:
         await call.journals[0].fitted()
     return result
@@ -293,6 +304,11 @@ class Call:
     @property
     def may_lack_steps(self) -> bool:
         return bool(self.lease.run.get("steps")) and not self.processor.catch_up and self.journals[0].may_lack_steps
+
+    @property
+    def may_have_missed_error(self) -> bool:
+        """True if an `except` that an earlier execution has entered may have missed a copy without its class."""
+        return self.may_lack_steps and bool(self.lease.error_classes.lacked) and not self.lease.stopping.is_set()
 
     async def close(self) -> None:
         closes = [each.close() for each in self.journals]
@@ -450,9 +466,7 @@ def _report(lease: Lease, result: Any, error: BaseException | None) -> Json:
     is_new = lease.batch is None or vars(error).setdefault("_taskd_run", run["id"]) == run["id"]
     text = "run %s of %s has failed at attempt %d"
     logger.warning(text, run["id"], run["processor"], run["attempt"], exc_info=error if is_new else None)
-    text = "".join(traceback.format_exception(error)).rstrip()
-    if len(text) > _ERROR_LENGTH_MAX:  # The server keeps the start of a long text, but the message is at its end.
-        text = f"{''.join(traceback.format_exception_only(error))[:1_000].rstrip()}\n…{text[-2_900:]}"
+    text = error_text(error)
     if (step := stored_step_of(cause)) is not None:
         remedy = "Replay from that step or an earlier one. To try a step again before the code sees its error"
         text = f"The error of {step!r} is stored, because the run went on. {remedy}, set step_retry.\n{text}"

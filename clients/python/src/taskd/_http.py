@@ -13,7 +13,7 @@ from urllib.parse import quote
 from ._answer_json import parse_answer
 from ._connection import Response
 from ._endpoint import Endpoint, endpoints_of
-from ._error_fields import error_from
+from ._error_copies import error_from
 from ._errors import (
     AskRejected,
     Conflict,

@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import threading
 import uuid
-from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Collection, Coroutine, Generator, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property
@@ -17,7 +17,8 @@ from typing import Any, cast
 from ._acceptance import Acceptance
 from ._branches import Branches, branches_here
 from ._costs import Costs
-from ._error_fields import error_fields, error_from
+from ._error_copies import error_from
+from ._error_fields import error_fields
 from ._errors import (
     Cancelled,
     Interrupted,
@@ -31,11 +32,13 @@ from ._errors import (
     Unavailable,
     WaitTimeout,
     cause_of,
+    leaves_of,
     mark_stored,
     throttled_in,
 )
 from ._late_tries import WAIT_SECONDS, LateTries
 from ._lease import Lease, logger
+from ._managers import context_manager
 from ._marks import Marks
 from ._model import Json
 from ._notes import Note, Notes
@@ -157,7 +160,8 @@ class Journal:
         """The entry is `charge #2` if the processor has caught the error of `charge`, and begins that step again."""
         self._nested: dict[str, list[tuple[str, str, int]]] = {}
         """The kinds, names and numbers that the latest try of each step has claimed."""
-        self._caught: list[tuple[str, Exception, int]] = []
+        self._caught: list[tuple[str, Exception, Json]] = []
+        """The entry of each caught error, and what to store for it. The code may change the error meanwhile."""
         self._failures: dict[int, tuple[BaseException, str]] = {}
         """The errors of steps and calls that the code has got, and their entries, by the errors' identity."""
         self._committing = asyncio.Lock()
@@ -317,6 +321,7 @@ class Journal:
     def failed(self, ask: Ask, tried: Try, error: Exception, retry: Retry | None) -> Json | Throttle | None:
         """Returns what to store, or None if the processor gets the error itself. Runs on the step's thread."""
         cause = cause_of(error)
+        self._lease.step_failed(error)
         # A step that is not cancellable raises Cancelled only if it has awaited a cancelled branch. So it has failed.
         is_cut_off = isinstance(cause, Cancelled) and not (ask.is_cancellable or ask.is_nested or ask.is_undo)
         if isinstance(cause, NonRetryable) or is_cut_off:
@@ -352,8 +357,13 @@ class Journal:
         self._trail.got(ask.entry, {})
         self._trail.work_ended(has_failed=True)
         if not isinstance(cause_of(error), Cancelled):
-            self._caught.append((ask.entry, error, entries))
-            self._failures[id(error)] = error, ask.entry
+            fields = _failure(error)
+            fields["errorFields"]["python"]["isCaught"] = True
+            self._caught.append((ask.entry, error, {"name": ask.entry, **fields, "afterEntries": entries}))
+            self._note_failure(ask, error)
+
+    def _note_failure(self, ask: Ask, error: Exception) -> None:
+        self._failures |= {id(each): (each, ask.entry) for each in leaves_of(error)}
 
     async def store(self, ask: Ask, tried: Try, fields: Json | Throttle) -> None:
         if self._has_ended and self.suspension.has_begun:
@@ -548,7 +558,7 @@ class Journal:
         return bool(self._past and self._past.has_unasked)
 
     async def fitted(self) -> None:
-        """The processor has returned, but `may_lack_steps`. Returns if the server finds that it fits the run."""
+        """The processor has ended, but `may_lack_steps`. Returns if the server finds that it fits the run."""
         assert self._past
         ask = Ask("end", RETURN, True, False, {})
         self._asked(RETURN, catches_up=False)
@@ -584,13 +594,19 @@ class Journal:
     def suspension_fields(self) -> Json:
         known = {"knownEntries": self.turns.known} | self.acceptance.fields("suspensions")
         if self.throttle or self._mismatch:
-            return known | (self.throttle.fields() if self.throttle else {"mismatch": self._mismatch})
+            return known | (self.throttle.fields() if self.throttle else self._with_lacked(self._mismatch))
         if self._widened:
             return known | {"widen": self._widened}
-        held = self._past.fields() if self._past else {}
+        held = self._with_lacked(self._past.mismatch if self._past else None)
         if self._lease.is_copy and not held and self.may_lack_steps:
             return {"check": {"trail": [*self._told_trail(), RETURN], "removed": self._removed}}
         return known | held
+
+    def _with_lacked(self, mismatch: Json | None) -> Json:
+        """The code may have taken another branch because the copy of an error lacks its class."""
+        if mismatch and (lacked := self._lease.error_classes.lacked):
+            mismatch = mismatch | {"lackedClass": lacked[-NAME_LENGTH_MAX:]}
+        return {"mismatch": mismatch} if mismatch else {}
 
     def emitted(self, value: object, name: str | None) -> Emitted:
         """Prepares a value for `output`, on the caller's thread. `name` is the step that the caller has given."""
@@ -664,8 +680,8 @@ class Journal:
         finally:
             _in_processor_of.reset(token)
 
-    @contextlib.contextmanager
-    def in_step(self, tried: Try) -> Iterator[None]:
+    @context_manager
+    def in_step(self, tried: Try) -> Generator[None]:
         """Surrounds a try and its storing, on the step's thread."""
         if _in_processor_of.get() is not self:
             self._step_threads.add(threading.get_ident())
@@ -939,14 +955,14 @@ class Journal:
             case "succeeded" if not (ask.is_cancellable or ask.is_wait or ask.is_note or ask.is_nested):
                 self._cancel.outlasted()
             case "failed":
-                error = cause = error_from(stored["errorFields"])
+                error = cause = error_from(stored["errorFields"], self._lease.error_classes)
                 if ask.kind == "step" and stored["errorFields"].get("python", {}).get("isCaught"):
                     self._free(ask)
                     mark_stored(error, ask.entry)
                 else:
                     error = StepFailed(stored["name"], stored["error"], stored.get("child"))
                     error.__cause__ = cause
-                self._failures[id(error)] = error, ask.entry
+                self._note_failure(ask, error)
                 self._cancel.failed(ask, error)
                 if stored.get("index", -1) >= self._lease.run.get("entries", 0):
                     self._warn_if_ignored(ask, cause)
@@ -957,7 +973,7 @@ class Journal:
             case "cancelled" if stored.get("isOwnCancel"):
                 self.parts.stopped()
                 error = StepCancelled(ask.name)
-                self._failures[id(error)] = error, ask.entry
+                self._note_failure(ask, error)
                 raise error
             case "cancelled":
                 raise self._cancel.give(ask)
@@ -1035,15 +1051,9 @@ class Journal:
             return False
         async with self._committing:
             while self._caught:
-                entry, error, entries = self._caught.pop(0)
-                fields = _failure(error)
-                if isinstance(error_from(fields["errorFields"]), type(error)):
-                    fields["errorFields"]["python"]["isCaught"] = True
-                    await self._store("steps", entry, {"name": entry, **fields, "afterEntries": entries})
-                    mark_stored(error, entry)
-                else:  # The processor's `except` would miss the copy.
-                    text = "run %s: a %s can't be copied, so the step %r will run again: give it retry=taskd.Retry(1)"
-                    logger.warning(text, self._lease.run["id"], type(error).__name__, entry)
+                entry, error, body = self._caught.pop(0)
+                await self._store("steps", entry, body)
+                mark_stored(error, entry)
         return True
 
     async def _store(self, operation: str, entry: str, body: Json) -> None:

@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, Literal, Protocol
 
+from ._error_classes import ErrorClasses
 from ._errors import Interrupted, TaskdError
 from ._log_secrets import remove_secrets
 from ._model import Json
@@ -127,8 +128,15 @@ class Lease:
         """Like `wake`, for work that was cut off, and so may be endless."""
         self.wake(busy_ms, None)
 
+    @functools.cached_property
+    def error_classes(self) -> ErrorClasses:
+        return ErrorClasses()
+
     def count_steps(self, change: int) -> None:
         self.steps_executing += change
+
+    def step_failed(self, error: Exception) -> None:
+        """A step's function has raised. Only the test kit needs to know."""
 
     def check(self) -> None:
         if (self.batch or self).stopping.is_set():

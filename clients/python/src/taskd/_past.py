@@ -60,12 +60,13 @@ class Past:
                 self._waiting.pop(ask, None)
             raise
 
-    def fields(self) -> Json:
+    @property
+    def mismatch(self) -> Json | None:
         """For a suspension."""
         if not self._waiting:
-            return {}
+            return None
         missing = self._turns.stored[next(iter(self._missing))]["name"]
-        return {"mismatch": {"step": next(iter(self._waiting)).name, "missing": missing}}
+        return {"step": next(iter(self._waiting)).name, "missing": missing}
 
     def _judged(self, checked: set[str], verdict: Json) -> None:
         self._checked, self._held = checked, set(verdict["held"])

@@ -4,11 +4,12 @@ import asyncio
 import concurrent.futures
 import contextlib
 import threading
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Generator, Sequence
 from contextvars import ContextVar
 from typing import Any
 
 from ._errors import InvalidRequest
+from ._managers import context_manager
 from ._model import Duration, seconds
 from ._threads import start_daemon
 
@@ -52,8 +53,8 @@ async def await_within(limit: float, work: Coroutine[Any, Any, object], overdue:
     raise overdue([each for each in (task, *calls.copy()) if not each.done()])
 
 
-@contextlib.contextmanager
-def thread_calls(calls: set[Part]) -> Iterator[None]:
+@context_manager
+def thread_calls(calls: set[Part]) -> Generator[None]:
     """`calls` has the unfinished calls that the block and its tasks have passed to other threads."""
     _follow_thread_calls(asyncio.get_running_loop())
     token = _thread_calls.set((*_thread_calls.get(), calls))

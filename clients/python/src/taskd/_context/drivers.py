@@ -4,12 +4,13 @@ import asyncio
 import contextlib
 import inspect
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Generator
 from functools import cached_property, partial
 from typing import Any
 
-from .._errors import Interrupted, StepFailed
+from .._errors import Interrupted, StepFailed, stored_step_of
 from .._journal import Try
+from .._managers import context_manager
 from .._model import Json
 from .._output import Emitted
 from .._parts import OpenPart
@@ -67,6 +68,10 @@ class Driver(BaseContext):
             tried = self._on_loop(journal.begin(step.ask))
             while isinstance(tried, Try):
                 tried = self._try(step, tried) or self._on_loop(journal.after(step.ask, tried))
+        except RuntimeError as error:  # The journal's coroutine can't raise a stored `StopIteration` itself.
+            if isinstance(error.__cause__, StopIteration) and stored_step_of(error.__cause__) == step.ask.entry:
+                raise error.__cause__ from error.__cause__.__cause__
+            raise
         finally:
             if self.raw.get("isCancelled"):
                 with contextlib.suppress(RuntimeError):  # A thread can outlive the loop.
@@ -174,8 +179,8 @@ async def _outcome_of(work: Callable[..., object], *args: object) -> object:
     return await result if inspect.isawaitable(result) else result
 
 
-@contextlib.contextmanager
-def _cancellable(part: OpenPart | None) -> Iterator[None]:
+@context_manager
+def _cancellable(part: OpenPart | None) -> Generator[None]:
     """Surrounds a step's function. One that has got its cancel ends as cancelled, whatever it returns or raises."""
     if part is None:
         yield

@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from .._answers import Run
 from .._client import Client
-from .._error_fields import class_path
+from .._error_classes import class_path
 from .._errors import AttemptStopped, NotFound
 from .._http import Request, path_of
 from .._model import Json

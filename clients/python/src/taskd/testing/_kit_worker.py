@@ -13,7 +13,8 @@ from concurrent.futures import Future
 from typing import Any
 
 from .._batch import in_batches
-from .._errors import InvalidRequest, NotFound, TaskdError
+from .._error_classes import ErrorClasses, Kind, loaded_classes
+from .._errors import InvalidRequest, NotFound, TaskdError, leaves_of
 from .._execution import STOP_GRACE, is_async, perform, report
 from .._lease import Lease
 from .._model import Json
@@ -51,6 +52,8 @@ class KitWorker:
         """Those whose processors have not ended."""
         self._errors: dict[int, BaseException] = {}
         self._tasks: set[asyncio.Task[None]] = set()
+        self.step_classes: set[Kind] = set()
+        """The classes that a step has made or imported, and then raised. A new worker would lack them in a replay."""
 
     async def outcomes(
         self, drive: Callable[[], Awaitable[object]] | None = None
@@ -212,6 +215,20 @@ class _KitLease(Lease):
     late_undo_seconds = 20
     """No test should wait an hour for a function that hangs."""
     has_stayed_for_work = False
+
+    def __init__(self, session: KitWorker, run: Json) -> None:
+        super().__init__(session, run)
+        self.error_classes = ErrorClasses(session.step_classes)
+        self._classes_before: set[Kind] = set()
+
+    def count_steps(self, change: int) -> None:
+        if not self.steps_executing:
+            self._classes_before = loaded_classes()
+        super().count_steps(change)
+
+    def step_failed(self, error: Exception) -> None:
+        raised = {kind for each in (error, *leaves_of(error)) for kind in type(each).__mro__}
+        self.session.step_classes |= (raised & loaded_classes()) - self._classes_before
 
     async def post(self, operation: str, body: Json, *, retry_for: float = 30) -> Any:
         self.has_stayed_for_work |= body.get("mayBeAtWork", False)

@@ -42,6 +42,8 @@ class UnfitRun:
     """The stored step to which the code has not come, by the name that `removed` takes. Empty with `error`."""
     error: str | None = None
     """The first line of what the code raises, where earlier code did not."""
+    lacked_class: str | None = None
+    """The class of a stored error that the code has got without it. An `except` for that class is then not entered."""
 
 
 @dataclass(frozen=True)
@@ -139,7 +141,10 @@ async def _try(
         # Code that only waits must have come to all stored steps too. Otherwise its run is held when it goes on.
         if "check" in body and (missing := (await lease.ask("checks", body["check"]))["missing"]):
             body["mismatch"] = {"step": RETURN, "missing": missing[0]}
-        return _as_shown(body["mismatch"], run["steps"]) if "mismatch" in body else {}
+        if "mismatch" not in body:
+            return {}
+        shown = _as_shown(body["mismatch"], run["steps"])
+        return {"step": shown["step"], "missing": shown["missing"], "lacked_class": lease.error_classes.lacked}
     except Conflict:
         return None
     finally:

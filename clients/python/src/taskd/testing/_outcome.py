@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 
-from .._error_fields import error_from
+from .._error_copies import error_from
 from .._errors import AskRejected, AttemptStopped, Cancelled, Conflict, TaskdError
 from .._model import Json
 from .._payloads import Payload
