@@ -17,23 +17,47 @@ export type RetryErrorName = 'NonRetryable' | 'RetryAfter';
 /** The key of a `RetryErrorName` or 'Throttled' on its class's prototype. The same in every copy of this package. */
 export const retryErrorKey: symbol = Symbol.for('taskd.retryError');
 
-/**
- * True if `thrown` is an error with this name, or belongs to a subclass that has changed the name. `instanceof` would
- * miss an error that only has the name.
- */
-export function isRetryError(thrown: unknown, name: RetryErrorName): boolean {
-  try {
-    return (thrown as Error).name === name || Reflect.get(thrown as Error, retryErrorKey) === name;
-  } catch {
-    return false;
+/** The fields of a `SuppressedError` that hold errors: that of a disposal, and the one that was thrown before. */
+const suppressedKeys = ['error', 'suppressed'] as const;
+
+/** Compilers imitate the class where it is missing, so only the name tells. */
+const isSuppressedError = (value: unknown): value is object =>
+  isError(value) && fieldOf(value, 'name') === 'SuppressedError';
+
+/** The errors in a `SuppressedError`, in the order in which they were thrown. Any other value stands for itself. */
+export function errorsIn(thrown: unknown): unknown[] {
+  const errors = [thrown];
+  for (let i = 0, count = 0; i < errors.length && count < keysMax;) {
+    const each = errors[i];
+    if (!isSuppressedError(each)) i++;
+    else count += errors.splice(i, 1, fieldOf(each, 'suppressed'), fieldOf(each, 'error')).length;
   }
+  return errors;
 }
+
+/**
+ * Returns the first among the `errorsIn` that has this name, or belongs to a subclass that has changed the name.
+ * `instanceof` would miss an error that only has the name.
+ */
+export function retryErrorIn(thrown: unknown, name: RetryErrorName): object | undefined {
+  const hasName = (error: unknown): error is object =>
+    fieldOf(Object(error), 'name') === name || fieldOf(Object(error), retryErrorKey) === name;
+  return errorsIn(thrown).find(hasName);
+}
+
+export const isRetryError = (thrown: unknown, name: RetryErrorName): boolean =>
+  retryErrorIn(thrown, name) !== undefined;
 
 /**
  * Returns `thrown` if it is a `Throttled`, or else the first among its causes, unless an error before that one decides
  * about a retry. The name doesn't count: the errors of other libraries, and copies of a child's error, may have it too.
  */
 export function throttledIn(thrown: unknown): object | undefined {
+  if (isRetryError(thrown, 'NonRetryable')) return undefined;
+  return errorsIn(thrown).map(throttledAmongCauses).find(Boolean);
+}
+
+function throttledAmongCauses(thrown: unknown): object | undefined {
   let error = thrown;
   for (let depth = 0; depth <= causesMax && typeof error === 'object' && error !== null; depth++) {
     if (fieldOf(error, retryErrorKey) === 'Throttled') return error;
@@ -66,8 +90,8 @@ export function thrownMessage(thrown: unknown): string {
 
 /**
  * Returns a thrown value as text of at most `lengthMax` characters. An error is shown as Node.js prints it: message,
- * stack, fields, causes, and the errors of an `AggregateError`. If that is too long, the stacks are shortened. If it is
- * still too long, they are omitted. Credentials in fields and in URLs are left out. Accepts any value and never throws.
+ * stack, fields, causes, and the errors of an `AggregateError` or a `SuppressedError`. If that is too long, the stacks are
+ * shortened, and then omitted. Credentials in fields and in URLs are left out. Accepts any value and never throws.
  */
 export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 10): string {
   let text = '';
@@ -78,14 +102,13 @@ export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 1
   return `${text.slice(0, lengthMax - 1)}…`;
 }
 
-/** Divides a text from `describeThrown` into the error's own lines, and the texts of its cause and its `errors`. */
-export function partsOfDescription(text: string): { own: string; cause: string; errors: string[] } {
-  const [own = '', ...labelled] = text.split(/\n {2}(?=\[(?:cause|errors \d+)\]: )/);
-  const texts = (label: string): string[] =>
-    labelled
-      .filter((part) => part.startsWith(`[${label}`))
-      .map((part) => part.slice(part.indexOf(' ', part.indexOf(']')) + 1).replaceAll('\n  ', '\n'));
-  return { own, cause: texts('cause')[0] ?? '', errors: texts('errors') };
+/** Divides a text from `describeThrown` into the error's own lines, and the text of each error in it, by its path. */
+export function partsOfDescription(text: string): { own: string; nested: [path: string[], text: string][] } {
+  const [own = '', ...labelled] = text.split(/\n {2}\[(cause|error|suppressed|errors \d+)\]: /);
+  const nested: [string[], string][] = [];
+  for (let i = 0; i < labelled.length; i += 2)
+    nested.push([labelled[i]!.split(' '), labelled[i + 1]!.replaceAll('\n  ', '\n')]);
+  return { own, nested };
 }
 
 /** `outer` has the frames of the error that contains this one. */
@@ -105,6 +128,9 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
   const name = textOf(error, 'name') || 'Error';
   const message = withoutUrlSecrets(textOf(error, 'message')).slice(0, lengthMax);
   const lines = [message === '' ? name : `${name}: ${message}`];
+  const inner: readonly string[] = isSuppressedError(error) ? suppressedKeys : [];
+  // Lists show only the first line, and the message of such an error is always the same.
+  if (inner.length > 0) lines[0] = `${name}: ${errorsIn(error).slice(0, errorsMax).map(headline).join('; then ')}`;
   const shownFrames = framesOf(error).slice(0, frames);
   const stack = shownFrames.join('\n');
   // A `StepFailed` has the frames of its cause.
@@ -112,18 +138,27 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
   const step = stepFrames.get(error);
   if (step !== undefined && frames > 0 && !lines.includes(step)) lines.push(step);
   const errors = fieldOf(error, 'errors');
-  const fields = Object.keys(error).filter((key) => !own.has(key) && !(key === 'errors' && Array.isArray(errors)));
+  const fields = Object.keys(error).filter(
+    (key) => !own.has(key) && !inner.includes(key) && !(key === 'errors' && Array.isArray(errors)),
+  );
   if (fields.length > 0) lines[0] += ` ${shown(pick(error, fields), lengthMax)}`;
   const cause = fieldOf(error, 'cause');
   const nested = (label: string, value: unknown): void => {
     lines.push(`  [${label}]: ${describe(value, frames, lengthMax, seen, stack).replaceAll('\n', '\n  ')}`);
   };
   if (cause !== undefined && seen.size <= causesMax) nested('cause', cause);
+  if (seen.size <= keysMax) for (const key of inner) nested(key, fieldOf(error, key));
   if (Array.isArray(errors)) {
     for (const [i, each] of errors.slice(0, errorsMax).entries()) nested(`errors ${i}`, each);
     if (errors.length > errorsMax) lines.push(`  … ${errors.length - errorsMax} more errors`);
   }
   return lines.join('\n');
+}
+
+function headline(thrown: unknown): string {
+  return describe(isSuppressedError(thrown) ? '…' : thrown, 0, 300, new Set())
+    .split('\n', 1)[0]!
+    .slice(0, 300);
 }
 
 function textOf(error: Error, key: 'name' | 'message' | 'stack'): string {

@@ -63,9 +63,15 @@ function compare(before: unknown, after: unknown, path: (string | number)[], cha
   } else {
     const isSame =
       typeof before === typeof after &&
-      (typeof before === 'function' || (typeof before === 'object' && isDeepStrictEqual(before, after)));
+      (typeof before === 'function' || (typeof before === 'object' && isEqual(before, after)));
     if (!isSame) changes.push({ path: [...path], before, after });
   }
+}
+
+/** `isDeepStrictEqual` takes any two values of one class of `Temporal` for equal. */
+function isEqual(before: object | null, after: unknown): boolean {
+  const isTemporal = Object.prototype.toString.call(before).startsWith('[object Temporal.');
+  return isDeepStrictEqual(before, after) && (!isTemporal || String(before) === String(after));
 }
 
 function compareAt(

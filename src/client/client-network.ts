@@ -16,8 +16,9 @@ import type { ProducerOptions } from '../link/producer/producer-options.js';
 import type { SchedulerNetwork } from '../link/schedulers.js';
 import { type BrokerNetwork, type BrokerSource, TopicDirectory, type TopicMetadata } from '../link/topic-directory.js';
 import { checkName } from '../model/job-definition.js';
-import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
+import type { PayloadCodec } from '../model/payload.js';
 import { jobsTopicName } from '../model/system-topics.js';
+import type { ClassList } from '../model/values/classes.js';
 import type { ClientIdentity } from '../net/rpc/connection.js';
 import { Connections } from '../net/rpc/connections.js';
 import { throughInterruptions } from '../net/rpc/interruptions.js';
@@ -59,6 +60,8 @@ export interface ClientOptions {
   readonly discoveryCache?: string;
   /** Encodes arguments and results. Default: JSON. */
   readonly codec?: PayloadCodec;
+  /** Like a task's `classes`, for all values that this client sends and reads, also in calls by name or id. */
+  readonly classes?: ClassList;
 }
 
 const clientOptions: OptionNames<ClientOptions> = {
@@ -69,6 +72,7 @@ const clientOptions: OptionNames<ClientOptions> = {
   deliveryTimeoutMs: true,
   discoveryCache: true,
   codec: true,
+  classes: true,
 };
 
 /** `close` waits at most this long for pending records to be stored, even if their delivery timeout is longer. */
@@ -262,7 +266,6 @@ export function connect(options: ClientOptions): ClientNetwork {
   const runtime = runtimeOf(options);
   const { clientId = `client-${runtime.random.u32().toString(36)}` } = options;
   checkName(clientId, 'clientId');
-  checkCodecOption(options.codec);
   const { deliveryTimeoutMs, discoveryCache } = options;
   if (discoveryCache !== undefined) checkCachePath(discoveryCache);
   const sending = deliveryTimeoutMs === undefined ? {} : { deliveryTimeoutMs };

@@ -16,7 +16,7 @@ import type {
   TaskValue,
 } from '../model/declared-task.js';
 import type { Retry as RetryPolicy } from '../model/job-definition.js';
-import { decodePayload, type PayloadCodec } from '../model/payload.js';
+import { decodePayload, formatIn, type PayloadFormat } from '../model/payload.js';
 import type { AnySends } from '../model/task-sends.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
 import { Artifacts } from './artifacts/artifacts.js';
@@ -274,7 +274,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly #schedulers: Schedulers;
   readonly #producers = new Set<TopicProducer>();
   readonly #consumers = new Set<Consumer>();
-  readonly #codec: PayloadCodec | undefined;
+  readonly #format: PayloadFormat;
   readonly #tasks: TaskRuns;
   readonly #signals: TaskSignals;
   #groups: Groups | undefined;
@@ -295,8 +295,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
     this.payloads = new LargePayloads(new Transfers(network.artifacts, deliveryTimeoutMs));
-    this.#codec = options.codec;
-    const decoding = { codec: options.codec, classes: new KnownClasses() };
+    this.#format = formatIn(options);
+    const decoding = { format: this.#format, classes: new KnownClasses() };
     const controls = new Controls(network.clock, schedulers);
     const logger: Pick<Logger, 'warn'> = { warn: (...line) => runtimeOf(options).logger.warn(...line) };
     const sources = {
@@ -309,12 +309,12 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
       ...decoding,
     };
     const startersOn = (log: ShardLog): Pick<TaskdClient<T>, 'jobs' | 'runs' | 'dead'> => {
-      const jobs: TaskdClient<T>['jobs'] = new Jobs(schedulers, log, controls, this.payloads, logger, this.#codec);
+      const jobs: TaskdClient<T>['jobs'] = new Jobs(schedulers, log, controls, this.payloads, logger, this.#format);
       const runs: TaskdClient<T>['runs'] = new Runs({ ...sources, jobsTopic: network.jobsTopic }, log);
       return {
         jobs,
         runs,
-        dead: new DeadLetters(schedulers, log, runs, { codec: this.#codec, payloads: this.payloads }),
+        dead: new DeadLetters(schedulers, log, runs, { format: this.#format, payloads: this.payloads }),
       };
     };
     ({ jobs: this.jobs, runs: this.runs, dead: this.dead } = startersOn(log));
@@ -435,7 +435,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
    * give `undefined`. Throws INVALID for bytes in another format.
    */
   decode(bytes: Uint8Array): unknown {
-    if (isBytes(bytes)) return decodePayload(bytes, 'the bytes', this.#codec);
+    if (isBytes(bytes)) return decodePayload(bytes, 'the bytes', this.#format);
     throw invalid(`decode got ${shown(bytes)}: give bytes, such as job.arguments`);
   }
 

@@ -2,11 +2,14 @@
 import { isError } from '../base/credentials.js';
 import { isPlain, isRecord } from '../base/objects.js';
 import { sharedErrorClasses } from '../base/package-copies.js';
-import { partsOfDescription } from '../base/thrown.js';
+import { fieldOf, partsOfDescription } from '../base/thrown.js';
 import { builtInError } from './values/built-in-errors.js';
 import type { Classes } from './values/classes.js';
+import { withBrands } from './values/error-parts.js';
 import { parseExactly } from './values/exact-json.js';
 import { fromJson } from './values/from-json.js';
+import { lose } from './values/lost-parts.js';
+import { failureOf, unsealed } from './values/only-json.js';
 
 /** An error in a field of another error is stored as an object with only this key. */
 export const errorKey = '$error';
@@ -22,7 +25,12 @@ export interface ErrorCopy {
   readonly classes?: readonly string[];
   /** The whole instance, if its listed class has `fromJSON`, or doesn't extend `Error`. */
   readonly instance?: unknown;
+  /** Its fields under `Symbol.for`, by the symbols' keys. */
+  readonly symbols?: Readonly<Record<string, unknown>>;
 }
+
+/** Returns the prototype for an error with these `ErrorCopy.classes`, of which the nearest isn't listed. */
+export type FindClass = (names: readonly string[]) => object | undefined;
 
 export function isNestedError(value: unknown): value is { readonly [errorKey]: ErrorCopy } {
   return typeof value === 'object' && value !== null && errorKey in value;
@@ -32,9 +40,9 @@ export function isNestedError(value: unknown): value is { readonly [errorKey]: E
  * Returns the error that the stored `copy` stands for. It and its causes get their stacks from `description`, which is what
  * `describeThrown` has written. Undefined if `copy` is empty, or another kind of worker has written something else.
  */
-export function copiedError(copy: string, description: string, classes: Classes): Error | undefined {
+export function copiedError(copy: string, description: string, classes: Classes, find?: FindClass): Error | undefined {
   try {
-    const error = errorFrom(parsed(copy, classes), classes);
+    const error = errorFrom(parsed(copy, classes), classes, find);
     setStacks(error, description);
     return error;
   } catch {
@@ -52,44 +60,51 @@ function parsed(copy: string, classes: Classes): ErrorCopy {
   }
 }
 
-function errorFrom({ fields, cause, base, classes: names = [], instance }: ErrorCopy, classes: Classes): Error {
+function errorFrom(copy: ErrorCopy, classes: Classes, find: FindClass | undefined): Error {
+  const { fields, cause, base, classes: names = [], instance, symbols } = copy;
   // The end of a shortened chain of causes may have no fields.
   const { name = 'Error', message = '' } = fields ?? {};
   const isRestored = isRecord(instance) && classes.nameOf(instance) !== undefined;
   const error = isRestored ? (instance as unknown as Error) : builtInError(base, String(message), String(name));
-  const own = names.map((each) => classes.named(each)).find(Boolean) ?? sharedErrorClasses.get(base!);
-  if (own !== undefined && !isRestored) Object.setPrototypeOf(error, own.prototype);
+  const listed = names.map((each) => classes.named(each));
+  const found = names.length > 0 && listed[0] === undefined && !isRestored ? find?.(names) : undefined;
+  const prototype = found ?? (listed.find(Boolean) ?? sharedErrorClasses.get(base!))?.prototype;
+  if (prototype !== undefined && !isRestored) Object.setPrototypeOf(error, prototype);
   // The class may have getters or setters with these names.
   const define = (key: string, value: unknown, enumerable: boolean): unknown =>
     Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
   define('stack', `${name}: ${message}`, false);
-  if (cause !== undefined) define('cause', errorFrom(cause, classes), false);
-  for (const [key, value] of Object.entries(fields ?? {})) {
-    if (key !== '__proto__') define(key, withErrors(value, classes), key !== 'message');
+  if (cause !== undefined) define('cause', errorFrom(cause, classes, find), false);
+  for (const [key, value] of Object.entries(unsealed(fields ?? {}))) {
+    // Loggers read each enumerable field of an error.
+    const fail = failureOf(value);
+    if (fail !== undefined) lose(error, key, fail);
+    else if (key !== '__proto__') define(key, withErrors(value, classes, find), key !== 'message');
   }
-  return error;
+  return withBrands(error, withErrors(unsealed(symbols ?? {}), classes, find) as object);
 }
 
 /** Replaces the nested copies in `value` by errors. Changes objects in place. */
-function withErrors(value: unknown, classes: Classes): unknown {
+function withErrors(value: unknown, classes: Classes, find: FindClass | undefined): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (isNestedError(value)) return errorFrom(value[errorKey], classes);
-  const within = <V>(part: V): V => withErrors(part, classes) as V;
+  if (isNestedError(value)) return errorFrom(value[errorKey], classes, find);
+  const within = <V>(part: V): V => withErrors(part, classes, find) as V;
   if (value instanceof Set) return new Set(within([...value]));
   if (value instanceof Map) return new Map(within([...value]));
   if (!Array.isArray(value) && !isPlain(value) && classes.nameOf(value) === undefined) return value;
   Reflect.deleteProperty(value, '__proto__');
-  for (const [key, part] of Object.entries(value)) Reflect.set(value, key, within(part));
+  for (const [key, part] of Object.entries(unsealed(value))) {
+    if (failureOf(part) === undefined) Reflect.set(value, key, within(part));
+  }
   return value;
 }
 
 function setStacks(error: unknown, description: string): void {
   if (!isError(error) || description === '') return;
-  const { own, cause, errors } = partsOfDescription(description);
+  const { own, nested } = partsOfDescription(description);
   error.stack = own;
-  setStacks(error.cause, cause);
-  const members: unknown = (error as AggregateError).errors;
-  if (Array.isArray(members)) for (const [i, each] of errors.entries()) setStacks(members[i], each);
+  const partOf = (holder: unknown, key: string): unknown => fieldOf(Object(holder), key);
+  for (const [path, text] of nested) setStacks(path.reduce(partOf, error), text);
 }
 
 /** Returns the copy with only what a library without types reads of it. Other text is returned as it is. */

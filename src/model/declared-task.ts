@@ -21,7 +21,15 @@ import {
   submissionNames,
   submissionRemedies,
 } from './job-definition.js';
-import { argumentBytes, decodePayload, encodePayload, type PayloadCodec, type PayloadFormat } from './payload.js';
+import {
+  argumentBytes,
+  decodePayload,
+  encodePayload,
+  forSchema,
+  jsonNote,
+  type PayloadFormat,
+  withClasses,
+} from './payload.js';
 import type { JobPolicy, JobReference, RunPolicy } from './policy.js';
 import type { Submitted } from './run.js';
 import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.js';
@@ -186,9 +194,9 @@ export interface TaskParts {
 /** @internal */
 export const partsOf = (task: DeclaredTask): TaskParts => task['~task'] as TaskParts;
 
-/** The format of a task's payloads. A codec answers for all types, so it takes the place of the classes. @internal */
-export const formatOf = (task: DeclaredTask, codec: PayloadCodec | undefined): PayloadFormat =>
-  codec ?? partsOf(task).classes;
+/** The format of a task's payloads. `base` is that of its client or worker. @internal */
+export const formatOf = (task: DeclaredTask, base: PayloadFormat): PayloadFormat =>
+  withClasses(base, partsOf(task).classes);
 
 /** @internal */
 export const isTask = (given: unknown): given is DeclaredTask =>
@@ -304,36 +312,43 @@ function workOf(
   kind: WorkKind,
   settings: Fields,
   args: unknown,
-  codec?: PayloadCodec,
+  base?: PayloadFormat,
 ): Fields | Promise<Fields> {
   const { processor, isComputed, classes } = partsOf(task);
   const schema = processor['schema'] as StandardSchema | undefined;
   // Object spread with a further field is several times slower.
   if (schema === undefined && !isComputed) {
-    return Object.assign({}, settings, { arguments: classes ? encodeArguments(task, args, codec) : args });
+    return Object.assign({}, settings, { arguments: classes ? encodeArguments(task, args, base) : args });
   }
   const finish = (parsed: unknown, payload: unknown): Fields => {
     const work = computed(settings, (_, compute) => compute(parsed));
     work['arguments'] = payload;
     return work;
   };
-  if (schema === undefined && !isBytes(args)) return finish(args, classes ? encodeArguments(task, args, codec) : args);
-  const bytes = encodeArguments(task, args, codec);
-  const [format, what] = [formatOf(task, codec), 'the arguments'];
+  if (schema === undefined && !isBytes(args)) return finish(args, classes ? encodeArguments(task, args, base) : args);
+  const bytes = encodeArguments(task, args, base);
+  const [format, what] = [formatOfArguments(task, base), 'the arguments'];
   if (schema === undefined) {
     return finish(
       processor['bytes'] === true ? argumentBytes(bytes, format) : decodePayload(bytes, what, format),
       bytes,
     );
   }
-  const refusal = (problem: string): Error => invalid(`task "${task.name}": ${problem}`);
+  const refusal = (problem: string): Error =>
+    invalid(`task "${task.name}": ${problem}${jsonNote(args, formatOf(task, base))}`);
   // The schema checks what the worker will get.
   return withCompleted({ schema, bytes, format, what, isJob: kind === 'job' }, finish, refusal);
 }
 
 /** Returns a payload that may be given as arguments again. @internal */
-export function encodeArguments(task: DeclaredTask, args: unknown, codec: PayloadCodec | undefined): Uint8Array {
-  return asEncoded(encodePayload(args, 'the arguments', formatOf(task, codec)));
+export function encodeArguments(task: DeclaredTask, args: unknown, base: PayloadFormat): Uint8Array {
+  return asEncoded(encodePayload(args, 'the arguments', formatOfArguments(task, base)));
+}
+
+/** @internal */
+export function formatOfArguments(task: DeclaredTask, base: PayloadFormat): PayloadFormat {
+  const format = formatOf(task, base);
+  return partsOf(task).processor['schema'] === undefined ? format : forSchema(format);
 }
 
 /** Throws INVALID unless `given` is a task. `what` names the call. @internal */
@@ -355,9 +370,9 @@ export function submissionOf(
   task: DeclaredTask,
   args: unknown,
   options: object | undefined,
-  codec?: PayloadCodec,
+  base?: PayloadFormat,
 ): Submission | Promise<Submission> {
-  return workWith(task, 'run', partsOf(task).submission, args, options, codec) as unknown as
+  return workWith(task, 'run', partsOf(task).submission, args, options, base) as unknown as
     | Submission
     | Promise<Submission>;
 }
@@ -369,10 +384,10 @@ export function workWith(
   settings: Fields,
   args: unknown,
   options: object | undefined,
-  codec?: PayloadCodec,
+  base?: PayloadFormat,
 ): Fields | Promise<Fields> {
   const named = options && withTaskNames(task.app, options);
-  const work = workOf(task, kind, marked(settings), args, codec);
+  const work = workOf(task, kind, marked(settings), args, base);
   if (named === undefined) return work;
   if (!(work instanceof Promise)) return withOptions(work, named);
   const copy = { ...named };
@@ -401,10 +416,10 @@ function withOptions(work: Fields, options: object): Fields {
 }
 
 /** The job of a task. Undefined without a schedule. Rejects with INVALID if its arguments don't match the schema. */
-async function jobOfTask(task: DeclaredTask, codec?: PayloadCodec): Promise<JobDefinition | undefined> {
+async function jobOfTask(task: DeclaredTask, base?: PayloadFormat): Promise<JobDefinition | undefined> {
   const { job } = partsOf(task);
   try {
-    return job && ((await workOf(task, 'job', marked(job), job['arguments'], codec)) as unknown as JobDefinition);
+    return job && ((await workOf(task, 'job', marked(job), job['arguments'], base)) as unknown as JobDefinition);
   } catch (error) {
     if (!isTaskdError(error)) throw error;
     throw new TaskdError(
@@ -418,11 +433,11 @@ async function jobOfTask(task: DeclaredTask, codec?: PayloadCodec): Promise<JobD
 /** The jobs of the tasks that have a schedule, by name. Rejects like `jobOfTask`. @internal */
 export async function jobsOfTasks(
   tasks: readonly DeclaredTask[],
-  codec?: PayloadCodec,
+  base?: PayloadFormat,
 ): Promise<Map<string, JobDefinition>> {
   const definitions = new Map<string, JobDefinition>();
   for (const task of [...tasks]) {
-    const job = await jobOfTask(task, codec);
+    const job = await jobOfTask(task, base);
     if (job !== undefined) definitions.set(task.name, job);
   }
   return definitions;

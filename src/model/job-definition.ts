@@ -16,7 +16,7 @@ import type { Clock } from '../runtime/clock.js';
 import { addDebounce, type Debounce } from './debounce.js';
 import { checkedAbout, type JobAbout } from './job-about.js';
 import { newNameProblem } from './name-rules.js';
-import { encodePayload, type Payload, type PayloadCodec, type PayloadFormat } from './payload.js';
+import { encodePayload, type Payload, type PayloadFormat } from './payload.js';
 import {
   checkedText,
   type JobPolicy,
@@ -340,7 +340,7 @@ export function jobPut(
   appId: number,
   name: string,
   definition: JobDefinition,
-  codec?: PayloadCodec,
+  format?: PayloadFormat,
 ): taskd.JobPut.$Properties {
   checkName(name, 'the job');
   const job = checkOptions(definition, 'a job', jobNames, jobRemedies);
@@ -358,7 +358,7 @@ export function jobPut(
   return {
     appId,
     name,
-    ...workFields(job, codec),
+    ...workFields(job, format),
     ...checkedAbout(job),
     cron,
     zone,

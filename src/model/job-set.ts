@@ -4,7 +4,7 @@ import { ErrorCode, invalid, isTaskdError, TaskdError } from '../base/errors.js'
 import { runArgumentsBytesMax } from '../base/limits.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import { checkName, type JobDefinition, jobPut } from './job-definition.js';
-import { isJson, type PayloadCodec } from './payload.js';
+import { isJson, type PayloadFormat } from './payload.js';
 
 /** Maximum number of jobs that one record changes. @internal */
 export const batchJobsMax = 5_000;
@@ -45,34 +45,34 @@ export function checkSchedules(jobs: taskd.JobPut.$Properties[]): void {
 export function jobSetOf(
   set: string,
   definitions: ReadonlyMap<string, JobDefinition>,
-  codec?: PayloadCodec,
+  format?: PayloadFormat,
 ): taskd.JobSet.$Properties {
   checkName(set, 'jobSet');
-  const jobs = [...definitions].map(([name, job]) => namedPut(name, { ...job, set }, codec));
+  const jobs = [...definitions].map(([name, job]) => namedPut(name, { ...job, set }, format));
   checkJobSet({ name: set, jobs });
-  return { name: set, jobs, argumentsDigest: isJson(codec) ? null : argumentsDigest(definitions) };
+  return { name: set, jobs, argumentsDigest: isJson(format) ? null : argumentsDigest(definitions) };
 }
 
 /** Gives each declaration the job with its name, if there is one. Throws like `jobSetOf`. @internal */
 export function withSchedules(
   declarations: readonly taskd.TaskDeclaration.$Properties[],
   definitions: ReadonlyMap<string, JobDefinition>,
-  codec?: PayloadCodec,
+  format?: PayloadFormat,
 ): taskd.TaskDeclaration.$Properties[] {
   const scheduled = declarations.map((declaration) => {
     const name = declaration.name!;
     const definition = definitions.get(name);
     if (definition?.processor !== name) return declaration;
-    const digest = isJson(codec) ? null : argumentsDigest(new Map([[name, definition]]));
-    return { ...declaration, job: namedPut(name, definition, codec), argumentsDigest: digest };
+    const digest = isJson(format) ? null : argumentsDigest(new Map([[name, definition]]));
+    return { ...declaration, job: namedPut(name, definition, format), argumentsDigest: digest };
   });
   checkSchedules(scheduled.flatMap(({ job }) => job ?? []));
   return scheduled;
 }
 
-function namedPut(name: string, job: JobDefinition, codec: PayloadCodec | undefined): taskd.JobPut.$Properties {
+function namedPut(name: string, job: JobDefinition, format: PayloadFormat): taskd.JobPut.$Properties {
   try {
-    return jobPut(0, name, job, codec);
+    return jobPut(0, name, job, format);
   } catch (error) {
     throw isTaskdError(error) ? new TaskdError(error.code, `job ${name}: ${error.message}`, { cause: error }) : error;
   }

@@ -141,7 +141,7 @@ export class PastCheck {
   }
 
   /** The first request that is held, and the first stored step that it waits for, as `removed` lists it. Only while `isHolding`. */
-  get mismatch(): { step: string; missing: string } {
+  get mismatch(): { step: string; missing: string; lackedClass?: string } {
     const missing = this.#journal.steps.get(this.#unasked.values().next().value!)!;
     return { step: this.#held.values().next().value!, missing: nameToRemove(missing) };
   }

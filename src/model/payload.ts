@@ -11,7 +11,7 @@ import { neverRetried } from '../base/thrown.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 import type { Path } from '../base/value-changes.js';
 import { payloadBytesMax } from './artifact-limits.js';
-import { type Classes, noClasses } from './values/classes.js';
+import { type Classes, type ClassList, classesIn, noClasses } from './values/classes.js';
 import { datesTypes } from './values/dates.js';
 import { areOfCodec, areOfCodedBytes, codecTypes, isCodedBytes, untypedTypes } from './values/detached.js';
 import { isEncoded, payloadOf } from './values/encoded.js';
@@ -44,8 +44,43 @@ export interface PayloadCodec {
   readonly file?: string | URL;
 }
 
-/** The user's codec, or else JSON with the classes that a task lists. @internal */
+/** The user's codec, or else JSON with the listed classes. @internal */
 export type PayloadFormat = PayloadCodec | Classes | undefined;
+
+/** The options of a client, a worker or an outbox that say how values are encoded. @internal */
+export interface FormatOptions {
+  readonly codec?: PayloadCodec | undefined;
+  readonly classes?: ClassList | undefined;
+}
+
+/** Throws INVALID for an invalid option. @internal */
+export function formatIn({ codec, classes }: FormatOptions): PayloadFormat {
+  checkCodecOption(codec);
+  const listed = classesIn(classes);
+  if (codec && listed) checkCodecKeeps(codec, listed, 'the options');
+  return codec ?? listed;
+}
+
+/** `format` with the `classes` of a task, which take precedence over those of its client or worker. @internal */
+export function withClasses(format: PayloadFormat, classes: Classes | undefined): PayloadFormat {
+  return classes !== undefined && isJson(format) ? noClasses.with(classes).with(format) : format;
+}
+
+/** The format of a value that a schema checks. What it accepts may be the JSON of an unlisted class. @internal */
+export function forSchema(format: PayloadFormat): PayloadFormat {
+  return isJson(format) ? (format ?? noClasses).takingJson : format;
+}
+
+/** For the error of a schema that has refused `value`: a sentence about an instance of which it got only the JSON. @internal */
+export function jsonNote(value: unknown, format: PayloadFormat): string {
+  try {
+    if (isJson(format) && !isBytes(value))
+      toJson(value, 'Unless it accepts that JSON, the value', format ?? noClasses, ways.arguments);
+    return '';
+  } catch (error) {
+    return `. The schema gets the JSON of a class that isn't listed. ${(error as Error).message}`;
+  }
+}
 
 /** @internal */
 export function isJson(format: PayloadFormat): format is Classes | undefined {
@@ -67,9 +102,9 @@ export function checkCodecOption(given: unknown): void {
  * A codec takes the place of a task's `classes`, except for thrown errors. Throws INVALID if it turns an instance of a listed
  * class into something else. @internal
  */
-export function checkCodecKeeps(codec: PayloadCodec, classes: Classes, task: string): void {
-  for (const [name, { prototype }] of classes.entries) {
-    if (prototype instanceof Error) continue;
+export function checkCodecKeeps(codec: PayloadCodec, classes: Classes, owner: string): void {
+  for (const [name, { prototype, asJson }] of classes.entries) {
+    if (prototype instanceof Error || asJson) continue;
     let copy: unknown;
     try {
       copy = codec.decode(codec.encode(Object.create(prototype)));
@@ -78,7 +113,7 @@ export function checkCodecKeeps(codec: PayloadCodec, classes: Classes, task: str
       continue;
     }
     if (Object.prototype.isPrototypeOf.call(prototype, copy as object)) continue;
-    const problem = `task "${task}" has ${name} in its classes, but the codec, which answers for all types, doesn't restore it`;
+    const problem = `${name} is in the classes of ${owner}, but the codec, which answers for all types, doesn't restore it`;
     throw invalid(`${problem}: make the codec restore ${name}, or remove it from classes and send plain data`);
   }
 }

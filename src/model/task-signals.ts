@@ -3,7 +3,7 @@ import { invalid } from '../base/errors.js';
 import { nearestName, shown } from '../base/options.js';
 import { withCompleted } from './completed-payload.js';
 import { type DeclaredTask, formatOf, partsOf } from './declared-task.js';
-import { encodePayload, isRawBytes, type PayloadCodec, ways } from './payload.js';
+import { encodePayload, forSchema, isRawBytes, jsonNote, type PayloadFormat, ways } from './payload.js';
 import { isStandardSchema, withParsed } from './schema-check.js';
 import type { StandardSchema } from './standard-schema.js';
 import { stepNameLengthMax } from './steps.js';
@@ -57,16 +57,17 @@ export function signalPayload(
   task: DeclaredTask,
   name: string,
   value: unknown,
-  codec?: PayloadCodec,
+  base?: PayloadFormat,
 ): Uint8Array | Promise<Uint8Array> {
   const schema = signalSchema(task, name);
   const what = `the contents of signal ${shown(name)}`;
-  const format = formatOf(task, codec);
+  const own = formatOf(task, base);
+  const format = schema === undefined ? own : forSchema(own);
   const bytes = encodePayload(value, what, format, ways.signal);
   const isRaw = isRawBytes(value, format);
   if (!isRaw) asEncoded(bytes);
   if (schema === undefined) return bytes;
-  const refusal = (problem: string): Error => invalid(`task "${task.name}": ${problem}`);
+  const refusal = (problem: string): Error => invalid(`task "${task.name}": ${problem}${jsonNote(value, own)}`);
   if (isRaw) return withParsed(schema, { value: bytes, plain: () => undefined, what }, () => bytes, refusal);
   return withCompleted({ schema, bytes, format, what }, (_, stored) => stored, refusal);
 }

@@ -15,7 +15,7 @@ import {
   workWith,
 } from './declared-task.js';
 import { type JobDefinition, jobNames, type Submission } from './job-definition.js';
-import type { PayloadCodec } from './payload.js';
+import type { PayloadFormat } from './payload.js';
 
 /** These need a key, so they wait with it until a worker has computed it. */
 const needingKey = ['concurrency', 'rate', 'share', 'ordered', 'overlap', 'strategy'];
@@ -34,9 +34,9 @@ function constants(settings: Fields, options: Fields): Fields {
 }
 
 /** Returns the bytes to store for these arguments. Fails with INVALID if they don't match the task's schema. */
-function completed(task: DeclaredTask, bytes: Uint8Array, codec: PayloadCodec | undefined): unknown {
+function completed(task: DeclaredTask, bytes: Uint8Array, base: PayloadFormat): unknown {
   if (partsOf(task).processor['schema'] === undefined) return bytes;
-  const work = workWith(task, 'run', noSettings, bytes, undefined, codec);
+  const work = workWith(task, 'run', noSettings, bytes, undefined, base);
   return work instanceof Promise ? work.then((checked) => checked['arguments']) : work['arguments'];
 }
 
@@ -53,7 +53,7 @@ export async function namedMap(
   app: string,
   { processor, arguments: args, ...given }: Fields,
   items: readonly unknown[],
-  codec: PayloadCodec | undefined,
+  base: PayloadFormat,
 ): Promise<NamedMap> {
   const { summary } = given;
   const options = copyOptions(withTaskNames(app, given));
@@ -75,8 +75,8 @@ export async function namedMap(
     checkedItems = Promise.all(
       Array.from(items, async (item, index) => {
         try {
-          givenItems[index] = encodeArguments(processor, item, codec);
-          const made = completed(processor, givenItems[index], codec);
+          givenItems[index] = encodeArguments(processor, item, base);
+          const made = completed(processor, givenItems[index], base);
           return made instanceof Promise ? await made : made;
         } catch (error) {
           throw isTaskdError(error) ? new TaskdError(error.code, `item ${index}: ${error.message}`) : error;
@@ -86,7 +86,7 @@ export async function namedMap(
   }
   const ofSummary = async (): Promise<unknown> =>
     isTask(summary) && given['argumentsArtifact'] === undefined
-      ? completed(summary, encodeArguments(summary, args, codec), codec)
+      ? completed(summary, encodeArguments(summary, args, base), base)
       : args;
   const [ready, summaryArguments] = await Promise.all([checkedItems, ofSummary()]);
   submission['arguments'] = summaryArguments;
@@ -102,7 +102,7 @@ export async function jobWithTask(
   app: string,
   task: DeclaredTask,
   { processor: _task, arguments: args, ...given }: Fields,
-  codec: PayloadCodec | undefined,
+  base: PayloadFormat,
 ): Promise<JobDefinition> {
   checkApp(task, app, 'the job');
   const settings = fieldsWhere(partsOf(task).submission, (name) => name in jobNames);
@@ -110,6 +110,6 @@ export async function jobWithTask(
   const isStored = options['argumentsArtifact'] !== undefined;
   const job = isStored
     ? withSettings(constants(settings, options), { ...options, arguments: args })
-    : await workWith(task, 'job', settings, encodeArguments(task, args, codec), options, codec);
+    : await workWith(task, 'job', settings, encodeArguments(task, args, base), options, base);
   return job as unknown as JobDefinition;
 }

@@ -36,7 +36,7 @@ type IsAny<T> = 0 extends 1 & T ? true : false;
 /**
  * The type that arrives when a `T` is sent. Plain data, the built-in types that taskd carries, and `Listed`, the instances
  * of the task's `classes`, keep their types. An instance of another class becomes what its `toJSON` returns, or else its
- * fields without its methods.
+ * fields without its methods. A string or a number from `toJSON` arrives only for a class that is listed with `asJson`.
  *
  * The compiler compares classes by their shape, and can't tell a getter from a field. So the type still has the getters of
  * a class that isn't listed, which throw when they are read, and the methods that a subclass adds to a listed or built-in
@@ -63,7 +63,8 @@ export type Json<T, Listed = never> = unknown extends T
                   : JsonObject<T, Listed>;
 
 type Primitive = string | number | boolean | bigint | null | undefined;
-type Carried = Primitive | globalThis.Date | URL | RegExp | ArrayBuffer | ArrayBufferView;
+type Carried = Primitive | globalThis.Date | URL | RegExp | ArrayBuffer | ArrayBufferView | TemporalValue;
+type TemporalValue = { readonly [Symbol.toStringTag]: `Temporal.${string}` };
 type Lost = symbol | ((...args: never[]) => unknown);
 type JsonError<T, L> = keyof T extends keyof AggregateError ? T : JsonObject<T, L>;
 type JsonMap<T, K, V, L> = T extends Map<K, V> ? Map<Json<K, L>, Json<V, L>> : ReadonlyMap<Json<K, L>, Json<V, L>>;

@@ -159,7 +159,7 @@ export class LeaseDriver {
     this.#fallback = new LogFallback(link, this.core, events, options, checkWaits);
     const artifacts = new AttemptArtifacts(runtime, link.payloads, checkWaits);
     const signals = (): OwnerSession['signals'] => this.session.signals;
-    const kept = (this.#kept = new KeptFields(options.declarations ?? [], options.codec));
+    const kept = (this.#kept = new KeptFields(options.declarations ?? [], options.format));
     this.#runner = new AttemptRunner(runtime, this.core, events, artifacts, kept, options, signals, (attempt) => {
       this.#throttles.reported(attempt);
       this.logs.noteFailure(attempt, options.workerId);
@@ -171,7 +171,7 @@ export class LeaseDriver {
       shards.inTurnAfter(this, wake);
     });
     const payments = (): PaymentChannel => shards.home.#openChannel();
-    this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options.codec, kept, {
+    this.#steps = new SessionSteps(runtime, this.core, () => this.session, link.payloads, options, kept, {
       needsSlot: (lease) => worker.state !== 'working' || this.#slots.isFull || lease.ownSlots?.isFull === true,
       awaitsInStep: (attempt, calls) => callers.awaits(attempt, calls),
       throttle: (attempt, budget, delayMs) => {

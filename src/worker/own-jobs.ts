@@ -2,7 +2,7 @@
 import type { Logger } from '../base/logger.js';
 import { type DeclaredTask, jobsOfTasks, partsOf } from '../model/declared-task.js';
 import { jobSetOf, withSchedules } from '../model/job-set.js';
-import type { PayloadCodec } from '../model/payload.js';
+import type { PayloadFormat } from '../model/payload.js';
 import { scheduleWarnings } from '../model/schedule-warning.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 
@@ -22,15 +22,15 @@ export function ownJobs(
   tasks: readonly DeclaredTask[],
   set: string | undefined,
   logger: Logger,
-  codec: PayloadCodec | undefined,
+  format: PayloadFormat,
 ): OwnJobs | undefined {
   const scheduled = tasks.filter((task) => partsOf(task).job !== undefined);
   if (set === undefined && scheduled.length === 0) return undefined;
   return async (declarations) => {
-    const definitions = await jobsOfTasks(scheduled, codec);
+    const definitions = await jobsOfTasks(scheduled, format);
     const brought = {
-      declarations: withSchedules(declarations, definitions, codec),
-      jobSet: set === undefined ? undefined : jobSetOf(set, definitions, codec),
+      declarations: withSchedules(declarations, definitions, format),
+      jobSet: set === undefined ? undefined : jobSetOf(set, definitions, format),
     };
     for (const warning of scheduleWarnings(definitions)) logger.warn({}, warning);
     return brought;

@@ -14,7 +14,7 @@ import type { StandardSchema } from '../model/standard-schema.js';
 import type { AnySends, CheckedSends, Sent } from '../model/task-sends.js';
 import type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
 import type { AnyClasses, AnyTasks } from '../model/tasks.js';
-import { Classes, type ClassList } from '../model/values/classes.js';
+import { type ClassList, classesIn } from '../model/values/classes.js';
 import type { BatchResults, TaskContext, WithoutSteps } from './processors/processor.js';
 import { checkCode, naming, type TaskRunOptions } from './processors/task-code.js';
 
@@ -32,7 +32,13 @@ type ArgsIfBatch<B, Then, Else> = NoInfer<B> extends BatchSettings ? IfBatch<B, 
 type InstancesOf<C> = ClassList extends C
   ? AnyClasses
   : PrototypeOf<C extends readonly unknown[] ? C[number] : C[keyof C]>;
-type PrototypeOf<C> = (C extends { readonly class: infer K } ? K : C) extends infer K
+type PrototypeOf<C> = (
+  C extends { readonly asJson: true }
+    ? never
+    : C extends { readonly class: infer K }
+      ? K
+      : C
+) extends infer K
   ? K extends { readonly prototype: infer L }
     ? L
     : never
@@ -102,11 +108,11 @@ export interface TaskOptions<
   /**
    * The classes whose instances and errors keep their class in the task's arguments, result, steps, signals and failures,
    * such as `[Order, CardDeclined]`. Built-in errors need no entry. List each subclass too: only an error arrives as its
-   * nearest listed class.
+   * nearest listed class. A step's error has a class that isn't listed only in a worker in which a step has thrown it.
    *
    * An instance is made from its fields, without a call of its constructor. So a class with private fields needs `toJSON`
    * and a static `fromJSON`, and so does one whose `toJSON` leaves fields out or changes them. For a library's class, give
-   * a `ForeignClass`. Runs store the name of each class. If a minifier changes names, or you rename a class, give an
+   * a `ForeignClass` or a `JsonClass`. Runs store the name of each class. If a minifier changes names, or you rename a class, give an
    * object, whose keys are stored instead: `{ Order, CardDeclined }`.
    *
    * With a codec, only errors that are thrown use this list. A worker refuses a codec that loses one of the other classes.
@@ -220,7 +226,7 @@ export function task(options: Pick<TaskOptions, 'app' | 'name' | 'classes'>): De
     checkName(app, 'the app');
     return {
       ...settingParts(name, withTaskNames(app, settings)),
-      classes: classes === undefined ? undefined : new Classes(classes),
+      classes: classesIn(classes),
     };
   });
   return declared(app, name, { ...parts, processor });

@@ -9,8 +9,10 @@ import { checkCachePath } from '../discovery/cache-file.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
 import { checkTasks, type DeclaredTask } from '../model/declared-task.js';
 import { checkName } from '../model/job-definition.js';
-import { checkCodecOption, type PayloadCodec } from '../model/payload.js';
+import { formatIn, type PayloadCodec } from '../model/payload.js';
 import type { AnyTasks, TaskMap } from '../model/tasks.js';
+import { ThrownClasses } from '../model/thrown-classes.js';
+import { type ClassList, classesIn } from '../model/values/classes.js';
 import { formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { checkRetryRuleOption, type RetryRule } from './attempts/retry-rule.js';
@@ -35,7 +37,7 @@ export type { PayloadCodec } from '../model/payload.js';
 export type { StandardSchema, TaskOf } from '../model/standard-schema.js';
 export type { AnySignals, SignalInputs, SignalOutputs, SignalSchemas } from '../model/task-signals.js';
 export type { AnyTasks, Json, Task, TaskMap, WithCodec } from '../model/tasks.js';
-export type { ClassList, ForeignClass, ListedClass } from '../model/values/classes.js';
+export type { ClassList, ForeignClass, JsonClass, ListedClass } from '../model/values/classes.js';
 export { followLog } from './attempts/follow-log.js';
 export type { RetryDecision, RetryRule } from './attempts/retry-rule.js';
 export {
@@ -134,6 +136,11 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks, O = never> exten
   readonly weight?: number;
   /** Encodes arguments and results. Default: JSON. */
   readonly codec?: PayloadCodec;
+  /**
+   * Like a task's `classes`, for all tasks and processors of this worker. They can't reach one that has its own thread or
+   * process, so list them in that task.
+   */
+  readonly classes?: ClassList;
   /** Chooses the delay after a failed attempt, or prevents the retry. Default: the run's retry settings decide. */
   readonly retryRule?: RetryRule;
   /**
@@ -197,6 +204,7 @@ const workerOptions: OptionNames<TaskWorkerOptions> = {
   zone: true,
   weight: true,
   codec: true,
+  classes: true,
   retryRule: true,
   stepRetry: true,
   catchUp: true,
@@ -241,10 +249,10 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
     const runtime = runtimeOf(options);
     this.#logger = runtime.logger;
     const { codec, retryRule } = options;
-    checkCodecOption(codec);
+    const format = formatIn(options);
     checkRetryRuleOption(retryRule);
     const middleware = checkMiddleware(options.middleware);
-    const shared = { codec, middleware, ...stepDefaultsOf(options) };
+    const shared = { codec, classes: classesIn(options.classes), middleware, ...stepDefaultsOf(options) };
     const table = new ProcessorTable(runtime, options.processors ?? (options.tasks && {}), tasks, shared);
     const slots = options.slots ?? slotsDefault;
     const prefetch = prefetchFor(slots, options.prefetch);
@@ -266,8 +274,9 @@ export class Worker<T extends TaskMap<T> = AnyTasks, O = never> {
       incarnation,
       servers: cluster.servers.map(formatAddress).join(','),
       ...table,
-      ownJobs: ownJobs(tasks, jobSet, runtime.logger, codec),
-      codec,
+      ownJobs: ownJobs(tasks, jobSet, runtime.logger, format),
+      format,
+      thrownClasses: new ThrownClasses(),
       retryRule,
       slots,
       prefetch,

@@ -24,11 +24,11 @@ export function errorCopyOf(fields: ErrorFields | undefined): string {
   if (fields === undefined) return '';
   // The body's parser keeps a long integer as an object. A copy needs a `bigint`.
   const exact = parseExactly(jsonText(fields), true) as ErrorFields;
-  return copyOfThrown(errorWith(exact, causesMax), noClasses, 'journal');
+  return copyOfThrown(errorWith(exact, causesMax), noClasses, 'store');
 }
 
 export function errorFieldsOf(failure: Step): ErrorFields {
-  const copy = copyOfThrown(storedError(failure, noClasses), noClasses, 'journal');
+  const copy = copyOfThrown(storedError(failure, noClasses.takingJson), noClasses, 'store');
   return flattened(parseExactly(copy, true) as ErrorCopy);
 }
 

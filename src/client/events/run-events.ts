@@ -161,7 +161,7 @@ function open<T extends TaskMap<T>, R, V>(
           if (event.type === 'state' && event.after !== undefined) yield idText(event.after);
           continue;
         }
-        const { json } = toJson(shown, 'the data of an event', noClasses, forBrowsers);
+        const { json } = toJson(shown, 'the data of an event', noClasses.takingJson, forBrowsers);
         yield eventText(event.type, json, cursorOf(event));
       }
     } catch (thrown) {

@@ -53,7 +53,7 @@ const replayNames: OptionNames<DeadReplayOptions> = {
 };
 
 type RunReader = Pick<Runs, 'get' | 'find' | 'list' | 'stepId'>;
-type Encoding = Pick<RunSources, 'codec' | 'payloads'>;
+type Encoding = Pick<RunSources, 'format' | 'payloads'>;
 
 /**
  * Manages runs that have exhausted their attempts (dead letters). Their state is DEAD, or TIMED_OUT if the last attempt
@@ -123,8 +123,8 @@ export class DeadLetters {
     checkOptions(options, 'dead.replay', replayNames, { args: 'did you mean arguments?' });
     const { fromStep: name, allowFailures } = options;
     checkBoolean(allowFailures, 'allowFailures');
-    const { codec, payloads } = this.#encoding;
-    const given = startFields(options, codec);
+    const { format, payloads } = this.#encoding;
+    const given = startFields(options, format);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
       const letter = dead(await needing('submit', this.#runs.find(id, deadline)));

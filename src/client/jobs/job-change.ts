@@ -3,7 +3,7 @@ import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, copyOptions, type OptionNames } from '../../base/options.js';
 import type { Duration, Time } from '../../base/time-options.js';
 import type { DeclaredTask, TaskReferences } from '../../model/declared-task.js';
-import { formatOf, isTask } from '../../model/declared-task.js';
+import { encodeArguments, isTask } from '../../model/declared-task.js';
 import { type Job, originsOfJob, storedJob } from '../../model/job.js';
 import { aboutOf, type JobAbout } from '../../model/job-about.js';
 import {
@@ -15,7 +15,7 @@ import {
   type Retry,
   withFormat1,
 } from '../../model/job-definition.js';
-import { encodePayload, type Payload, type PayloadCodec } from '../../model/payload.js';
+import { encodePayload, type Payload, type PayloadFormat } from '../../model/payload.js';
 import { type JobPolicy, policyOf, type RunPolicy } from '../../model/policy.js';
 import { Bit } from '../../model/setting-origins.js';
 import { jobWithTask } from '../../model/task-work.js';
@@ -83,7 +83,7 @@ const changeNames: OptionNames<JobChange> = jobNames;
  */
 export function jobChange(
   asGiven: JobChange,
-  codec?: PayloadCodec,
+  format?: PayloadFormat,
 ): {
   readonly definition: DefinitionChange | undefined;
   readonly paused: boolean | undefined;
@@ -96,7 +96,9 @@ export function jobChange(
     given == null
       ? given
       : asEncoded(
-          encodePayload(given, 'the arguments', isTask(change.processor) ? formatOf(change.processor, codec) : codec),
+          isTask(change.processor)
+            ? encodeArguments(change.processor, given, format)
+            : encodePayload(given, 'the arguments', format),
         );
   const definition = { ...copyOptions(settings), arguments: encoded } as DefinitionChange;
   const isChanged = Object.values(definition).some((value) => value !== undefined);
@@ -127,9 +129,9 @@ export async function changedToTask(
   job: Job,
   change: DefinitionChange,
   task: DeclaredTask,
-  codec: PayloadCodec | undefined,
+  format: PayloadFormat,
 ): Promise<JobDefinition> {
-  return withDialect(job, change, await jobWithTask(job.app, task, ownPart(changedSettings(job, change)), codec));
+  return withDialect(job, change, await jobWithTask(job.app, task, ownPart(changedSettings(job, change)), format));
 }
 
 function changedSettings(shown: Job, change: DefinitionChange): JobDefinition {

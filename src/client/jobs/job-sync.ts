@@ -6,7 +6,7 @@ import { checkOptions, type OptionNames } from '../../base/options.js';
 import type { Synced } from '../../model/generated/answers/outcomes.js';
 import type { Job } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut } from '../../model/job-definition.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import type { PayloadFormat } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import { scheduleWarnings } from '../../model/schedule-warning.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -27,7 +27,7 @@ type Read = (record: taskd.JobPut.$Properties) => Promise<Job | undefined>;
 
 /** The jobs of one app. @internal */
 export interface SyncTarget {
-  readonly codec: PayloadCodec | undefined;
+  readonly format: PayloadFormat;
   readonly logger: Pick<Logger, 'warn'>;
   get(name: string): Promise<Job>;
   list(): Promise<readonly Job[]>;
@@ -56,7 +56,9 @@ export async function syncJobs(
   checkBoolean(prune, 'prune');
   if (prune && set === undefined)
     throw invalid("prune removes the jobs of one set: give its name too, such as set: 'web'");
-  const records = [...definitions].map(([name, job]) => jobPut(0, name, { ...job, ...(set && { set }) }, target.codec));
+  const records = [...definitions].map(([name, job]) =>
+    jobPut(0, name, { ...job, ...(set && { set }) }, target.format),
+  );
   const read = async ({ name }: taskd.JobPut.$Properties): Promise<Job | undefined> => {
     const job = await unlessNotFound(target.get(name!));
     if (job?.set === undefined || job.set === set) return job;

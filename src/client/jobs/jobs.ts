@@ -19,7 +19,7 @@ import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
 import { batchJobsMax } from '../../model/job-set.js';
 import type { Labels } from '../../model/labels.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import type { PayloadFormat } from '../../model/payload.js';
 import { formatRunId } from '../../model/run-id.js';
 import { scheduleWarning } from '../../model/schedule-warning.js';
 import { jobWithTask } from '../../model/task-work.js';
@@ -116,7 +116,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   readonly #controls: Controls;
   readonly #payloads: LargePayloads;
   readonly #logger: Pick<Logger, 'warn'>;
-  readonly #codec: PayloadCodec | undefined;
+  readonly #format: PayloadFormat;
 
   /** @internal */
   constructor(
@@ -125,10 +125,10 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     controls: Controls,
     payloads: LargePayloads,
     logger: Pick<Logger, 'warn'>,
-    codec?: PayloadCodec,
+    format?: PayloadFormat,
   ) {
     this.#logger = logger;
-    this.#codec = codec;
+    this.#format = format;
     this.#controls = controls;
     this.#payloads = payloads;
     this.#schedulers = schedulers;
@@ -163,12 +163,12 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const definition = withTaskNames(appName, given) as JobDefinition;
     const task: unknown = definition?.processor;
     if (!isTask(task)) return this.#define(appName, name, definition);
-    const checking = jobWithTask(appName, task, { ...definition }, this.#codec);
+    const checking = jobWithTask(appName, task, { ...definition }, this.#format);
     return this.#schedulers.command(checking.then((job) => this.#define(appName, name, job)));
   }
 
   async #define(appName: string, name: string, definition: JobDefinition): Promise<Job> {
-    const record = jobPut(0, name, definition, this.#codec);
+    const record = jobPut(0, name, definition, this.#format);
     const warning = scheduleWarning(definition);
     return this.#warned(await this.#store(appName, record), warning);
   }
@@ -202,7 +202,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     checkName(appName, 'the app');
     checkTasks(tasks, appName, 'jobs.sync');
     const names = tasks.map(({ name }) => name);
-    const definitions = await jobsOfTasks(tasks, this.#codec);
+    const definitions = await jobsOfTasks(tasks, this.#format);
     return this.syncDefinitions(
       appName,
       definitions,
@@ -226,7 +226,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * undefined, and changes nothing, if they are too large for one record. @internal
    */
   async putAll(appName: string, definitions: ReadonlyMap<string, JobDefinition>): Promise<Job[] | undefined> {
-    const records = [...definitions].map(([name, job]) => jobPut(0, name, job, this.#codec));
+    const records = [...definitions].map(([name, job]) => jobPut(0, name, job, this.#format));
     const jobs = await this.#changeAll(appName, records, []);
     return jobs?.map((job, i) => {
       const name = records[i]!.name!;
@@ -237,7 +237,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   #syncTarget(appName: string): SyncTarget {
     return {
-      codec: this.#codec,
+      format: this.#format,
       logger: this.#logger,
       get: (name) => needing('manage', this.get(appName, name)),
       list: () => needing('manage', this.list(appName)),
@@ -294,7 +294,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const change = withTaskNames(appName, given) as JobChange;
     const task = isTask(change?.processor) ? change.processor : undefined;
     const named = task === undefined ? change : { ...change, processor: task.name };
-    const { definition, paused, expectedVersion } = jobChange(named, this.#codec);
+    const { definition, paused, expectedVersion } = jobChange(named, this.#format);
     checkName(name, 'the job');
     const deadline = this.#schedulers.changeDeadline();
     let warning = '';
@@ -315,8 +315,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
         )
           return job;
         try {
-          const changed = task ? await changedToTask(job, definition, task, this.#codec) : changedJob(job, definition);
-          const record = jobPut(0, name, changed, this.#codec);
+          const changed = task ? await changedToTask(job, definition, task, this.#format) : changedJob(job, definition);
+          const record = jobPut(0, name, changed, this.#format);
           warning = scheduleWarning(changed);
           return await this.#put(app, name, { ...record, isPausedCopied: true }, deadline);
         } catch (error) {
@@ -367,7 +367,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     checkOptions(options, 'jobs.run', { ...runNames, worker: true }, runRemedies);
     const { worker } = options;
     if (worker !== undefined) checkName(worker, 'the worker id');
-    const given = startFields(options, this.#codec);
+    const given = startFields(options, this.#format);
     const deadline = this.#schedulers.changeDeadline();
     const { app, stored } = await this.#schedulers.changeApp(appName, { verb: 'submit', deadline }, async (app) => {
       const record = await this.#jobRun(app, name, given, deadline);
@@ -473,7 +473,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     options: RunOptions<T[ProcessorName<T>]['args']> = {},
   ): Promise<{ readonly id: string; readonly fireMs: number }[]> {
     checkOptions(options, 'jobs.backfill', runNames, runRemedies);
-    const given = startFields(options, this.#codec);
+    const given = startFields(options, this.#format);
     const deadline = this.#schedulers.changeDeadline();
     const fires = await needing('submit', this.backfillFires(appName, name, period, deadline));
     return this.#schedulers.changeApp(appName, { verb: 'submit', deadline }, async (app) => {

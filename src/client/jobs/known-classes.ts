@@ -1,5 +1,5 @@
 import { type DeclaredTask, partsOf } from '../../model/declared-task.js';
-import type { PayloadCodec, PayloadFormat } from '../../model/payload.js';
+import { type PayloadFormat, withClasses } from '../../model/payload.js';
 import type { Run } from '../../model/run.js';
 import type { Classes } from '../../model/values/classes.js';
 
@@ -23,9 +23,10 @@ export class KnownClasses {
 
 /** @internal */
 export interface Decoding {
-  readonly codec: PayloadCodec | undefined;
+  readonly format: PayloadFormat;
   readonly classes?: KnownClasses;
 }
 
 /** @internal */
-export const formatOfRun = ({ codec, classes }: Decoding, run: Run): PayloadFormat => codec ?? classes?.of(run);
+export const formatOfRun = ({ format, classes }: Decoding, run: Run): PayloadFormat =>
+  withClasses(format, classes?.of(run));

@@ -4,7 +4,7 @@ import type { Deadline } from '../../link/deadline.js';
 import { runFromHistory } from '../../link/history-search.js';
 import { dataReplaced } from '../../link/log-mark.js';
 import type { Schedulers } from '../../link/schedulers.js';
-import type { PayloadFormat } from '../../model/payload.js';
+import { isJson, type PayloadFormat } from '../../model/payload.js';
 import { type Run, runOf } from '../../model/run.js';
 import { parseRunId } from '../../model/run-id.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
@@ -165,6 +165,6 @@ export class RunLookup {
 
 /** Like `formatOfRun`. It asks for the run only if the answer depends on it. @internal */
 export async function formatOfId(sources: RunSources, id: string): Promise<PayloadFormat> {
-  if (sources.codec !== undefined || sources.classes?.isEmpty !== false) return sources.codec;
+  if (!isJson(sources.format) || sources.classes?.isEmpty !== false) return sources.format;
   return formatOfRun(sources, await new RunLookup(sources, id).find(sources.schedulers.queryDeadline()));
 }

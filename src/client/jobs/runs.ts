@@ -15,7 +15,6 @@ import {
   type TaskValue,
 } from '../../model/declared-task.js';
 import { checkName, runSubmit, type Submission, submissionNames, type WorkFor } from '../../model/job-definition.js';
-import type { PayloadCodec } from '../../model/payload.js';
 import { encodePayload, type Payload, type PayloadFormat, resultValue } from '../../model/payload.js';
 import { checkedText } from '../../model/policy.js';
 import { mapItemsMax } from '../../model/policy-rules.js';
@@ -254,7 +253,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /** Checks a submission and returns its record. The submitter fills in the app's id. */
   #recordOf(submission: Submission, items?: number): taskd.RunSubmit.$Properties {
-    return runSubmit(0, submission, this.#sources.clock, this.#sources.codec, items);
+    return runSubmit(0, submission, this.#sources.clock, this.#sources.format, items);
   }
 
   /**
@@ -357,7 +356,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       return this.#map(appName, submission as Submission, items, items);
     const given = [...items];
     for (const task of [map.processor, map.summary]) if (isTask(task)) this.#sources.classes?.add(task);
-    const named = namedMap(appName, submission, given, this.#sources.codec);
+    const named = namedMap(appName, submission, given, this.#sources.format);
     return this.#schedulers.command(
       named.then((ready) => this.#map(appName, ready.submission, given, ready.items, ready.given)),
     );
@@ -372,9 +371,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     given: readonly Uint8Array[] = [],
   ): Promise<Submitted> {
     const record = this.#recordOf(submission, items.length);
-    const { codec } = this.#sources;
-    const encoded = Array.from(checked, (item, i) => encodePayload(item, `the arguments of item ${i}`, codec));
-    if (record.idempotencyKey) record.itemsDigest = itemsDigest(items, given.length > 0 ? given : encoded, codec);
+    const { format } = this.#sources;
+    const encoded = Array.from(checked, (item, i) => encodePayload(item, `the arguments of item ${i}`, format));
+    if (record.idempotencyKey) record.itemsDigest = itemsDigest(items, given.length > 0 ? given : encoded, format);
     return this.#submitter.map(appName, record, encoded);
   }
 
@@ -804,8 +803,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /** @internal */
-  get codec(): PayloadCodec | undefined {
-    return this.#sources.codec;
+  get format(): PayloadFormat {
+    return this.#sources.format;
   }
 
   /** Returns the `StepEntry.id` of a step's first entry. @internal */

@@ -76,7 +76,7 @@ const { debounce: _debounce, ...submitNames } = submissionNames;
 
 /** Throws INVALID or TOO_LARGE. The caller checks the names of the options. @internal */
 export function signalMessage(
-  { clock, codec }: Pick<RunSources, 'clock' | 'codec'>,
+  { clock, format }: Pick<RunSources, 'clock' | 'format'>,
   target: string | KeyedRun,
   name: string,
   given: Payload,
@@ -88,8 +88,8 @@ export function signalMessage(
   const { about, idempotencyKey = '', submit } = options;
   if (about !== undefined) checkAbout(about);
   if (options.idempotencyKey !== undefined) checkedText(idempotencyKey, "the signal's idempotency key");
-  const value = encodePayload(given, `the contents of signal ${shown(name)}`, codec, ways.signal);
-  const form = isRawBytes(given, codec) ? { isBytes: true } : value.length > 0 && { isEncoded: true };
+  const value = encodePayload(given, `the contents of signal ${shown(name)}`, format, ways.signal);
+  const form = isRawBytes(given, format) ? { isBytes: true } : value.length > 0 && { isEncoded: true };
   const traceparent = checkedTraceparent(options.traceparent);
   const fields = { name, about: about ?? null, value, idempotencyKey, traceparent: traceparent || null, ...form };
   if (typeof target !== 'object' || target === null) {
@@ -99,7 +99,7 @@ export function signalMessage(
   checkOptions(target, 'the run of a signal', keyedRunNames);
   checkedText(target.idempotencyKey, "the run's idempotency key");
   const start =
-    submit === undefined ? undefined : runSubmit(0, { traceparent, ...keyedSubmission(target, submit) }, clock, codec);
+    submit === undefined ? undefined : runSubmit(0, { traceparent, ...keyedSubmission(target, submit) }, clock, format);
   return { target: { app: target.app, idempotencyKey: target.idempotencyKey }, fields, start };
 }
 

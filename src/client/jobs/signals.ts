@@ -62,7 +62,7 @@ export class Signals {
       const { bytes } = await this.replies.load(reply);
       if (reply.step.isBytes) return Buffer.from(bytes);
       const format =
-        task === undefined ? await formatOfId(this.#sources, reply.id) : formatOf(task, this.#sources.codec);
+        task === undefined ? await formatOfId(this.#sources, reply.id) : formatOf(task, this.#sources.format);
       if (reply.step.isRejection) throw new AskRejected(reply.id, rejectionOf(reply.step, format));
       return decodePayload(bytes, `the contents of the reply of run ${reply.id}`, format);
     };

@@ -1,5 +1,5 @@
 import { checkedLabels, type Labels } from '../../model/labels.js';
-import { encodePayload, type PayloadCodec } from '../../model/payload.js';
+import { encodePayload, type PayloadFormat } from '../../model/payload.js';
 import { checkedTraceparent } from '../../model/trace-option.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 
@@ -18,10 +18,10 @@ export interface StartFields {
 }
 
 /** Checks the options that `jobs.run`, `jobs.backfill` and `dead.replay` share, and returns their fields. @internal */
-export function startFields(options: StartOptions, codec: PayloadCodec | undefined): StartFields {
+export function startFields(options: StartOptions, format: PayloadFormat): StartFields {
   return {
     traceparent: checkedTraceparent(options.traceparent) || null,
-    arguments: options.arguments === undefined ? null : encodePayload(options.arguments, 'the arguments', codec),
+    arguments: options.arguments === undefined ? null : encodePayload(options.arguments, 'the arguments', format),
     labels: options.labels === undefined ? [] : checkedLabels(options.labels),
   };
 }

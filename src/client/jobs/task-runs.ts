@@ -16,7 +16,7 @@ import {
   type TaskSubmitOptions,
 } from '../../model/declared-task.js';
 import type { Submission } from '../../model/job-definition.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import { isJson, type PayloadFormat } from '../../model/payload.js';
 import type { Submitted, UnsuccessfulRun } from '../../model/run.js';
 import { errorCopies } from '../../model/run.js';
 import { noClasses } from '../../model/values/classes.js';
@@ -53,16 +53,16 @@ const abortableNames = { ...submitNames, signal: true } as const;
 export class TaskRuns {
   readonly #runs: Runs;
   readonly #schedulers: Schedulers;
-  readonly #codec: PayloadCodec | undefined;
+  readonly #format: PayloadFormat;
   readonly #classes: KnownClasses;
   /** Resolves when the last call that waits for a schema has passed its runs on. Undefined if none waits. */
   #line: Promise<unknown> | undefined;
 
-  constructor(runs: Runs, schedulers: Schedulers, { codec, classes }: Required<Decoding>) {
+  constructor(runs: Runs, schedulers: Schedulers, { format, classes }: Required<Decoding>) {
     this.#classes = classes;
     this.#runs = runs;
     this.#schedulers = schedulers;
-    this.#codec = codec;
+    this.#format = format;
   }
 
   submit(task: DeclaredTask, args: unknown, options: TaskSubmitOptions | undefined): Promise<Submitted> {
@@ -77,7 +77,7 @@ export class TaskRuns {
 
   #submit(task: DeclaredTask, args: unknown, options: TaskSubmitOptions | undefined): Promise<Submitted> {
     this.#classes.add(task);
-    const submission = submissionOf(task, args, options, this.#codec);
+    const submission = submissionOf(task, args, options, this.#format);
     return this.#inOrder(submission, (checked) => this.#runs.submit(task.app, checked));
   }
 
@@ -100,7 +100,8 @@ export class TaskRuns {
       throw new TaskdError(ErrorCode.CONFLICT, `${problem}: put the task's name into the key`);
     }
     if (run.state === 'SUCCEEDED') return run.value;
-    throw new RunFailed(run, copiedError(errorCopies.get(run) ?? '', run.error, partsOf(task).classes ?? noClasses));
+    const classes = noClasses.with(partsOf(task).classes).with(isJson(this.#format) ? this.#format : undefined);
+    throw new RunFailed(run, copiedError(errorCopies.get(run) ?? '', run.error, classes));
   }
 
   async submitMany(
@@ -120,7 +121,7 @@ export class TaskRuns {
       void refusals.set(index, { status: 'rejected', reason });
     const made = Array.from(list, (args, index) => {
       try {
-        const submission = submissionOf(task, args, options, this.#codec);
+        const submission = submissionOf(task, args, options, this.#format);
         return submission instanceof Promise ? submission.catch((error) => refuse(index, error)) : submission;
       } catch (error) {
         return refuse(index, error);

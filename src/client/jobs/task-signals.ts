@@ -12,7 +12,7 @@ import {
 } from '../../model/declared-task.js';
 import type { SentSignal } from '../../model/generated/answers/outcomes.js';
 import type { Submission } from '../../model/job-definition.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import type { PayloadFormat } from '../../model/payload.js';
 import { signalPayload } from '../../model/task-signals.js';
 import type { Decoding, KnownClasses } from './known-classes.js';
 import {
@@ -36,13 +36,13 @@ const askNames = { ...taskSignalNames, ...replyNames };
 /** @internal */
 export class TaskSignals {
   readonly #signals: Signals;
-  readonly #codec: PayloadCodec | undefined;
+  readonly #format: PayloadFormat;
   readonly #classes: KnownClasses;
 
-  constructor(signals: Signals, { codec, classes }: Required<Decoding>) {
+  constructor(signals: Signals, { format, classes }: Required<Decoding>) {
     this.#classes = classes;
     this.#signals = signals;
-    this.#codec = codec;
+    this.#format = format;
   }
 
   async signal(
@@ -89,8 +89,8 @@ export class TaskSignals {
     }
     this.#classes.add(task);
     const [payload, submit] = await Promise.all([
-      promised(() => signalPayload(task, name, value, this.#codec)),
-      promised(() => encodedSubmission(task, args, this.#codec)),
+      promised(() => signalPayload(task, name, value, this.#format)),
+      promised(() => encodedSubmission(task, args, this.#format)),
     ]);
     if (submit.idempotencyKey === undefined) {
       throw noKey('has no idempotencyKey for these arguments', 'let its function return a key for them');
@@ -104,8 +104,12 @@ export class TaskSignals {
 const promised = async <V>(make: () => V | Promise<V>): Promise<V> => make();
 
 /** Without a schema, a submission still has the caller's arguments, which may change while the signal waits. */
-function encodedSubmission(task: DeclaredTask, args: unknown, codec?: PayloadCodec): Submission | Promise<Submission> {
-  const submission = submissionOf(task, args, undefined, codec);
+function encodedSubmission(
+  task: DeclaredTask,
+  args: unknown,
+  format?: PayloadFormat,
+): Submission | Promise<Submission> {
+  const submission = submissionOf(task, args, undefined, format);
   if (submission instanceof Promise || submission.arguments !== args) return submission;
-  return { ...submission, arguments: encodeArguments(task, args, codec) };
+  return { ...submission, arguments: encodeArguments(task, args, format) };
 }

@@ -12,8 +12,9 @@ import {
   type TaskSubmitOptions,
 } from '../../model/declared-task.js';
 import { checkName, runSubmit, type Submission, type WorkFor } from '../../model/job-definition.js';
-import { checkCodecOption, type PayloadCodec } from '../../model/payload.js';
+import { formatIn, type PayloadCodec, type PayloadFormat } from '../../model/payload.js';
 import type { AnyTasks, ProcessorName, TaskMap } from '../../model/tasks.js';
+import type { ClassList } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { TaskdClient } from '../client.js';
@@ -32,9 +33,11 @@ export interface OutboxOptions {
   readonly table?: string;
   /** Encodes arguments, like the option of `TaskdClient`. Default: JSON. */
   readonly codec?: PayloadCodec;
+  /** The classes in arguments, like the option of `TaskdClient`. */
+  readonly classes?: ClassList;
 }
 
-const outboxOptions: OptionNames<OutboxOptions> = { table: true, codec: true };
+const outboxOptions: OptionNames<OutboxOptions> = { table: true, codec: true, classes: true };
 const submitRemedy = 'put all settings into the third argument, such as { processor, arguments, delayMs }';
 
 /**
@@ -51,14 +54,13 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
   readonly sql: string;
   readonly #table: OutboxTable;
   readonly #clock = new NodeClock();
-  readonly #codec: PayloadCodec | undefined;
+  readonly #format: PayloadFormat;
 
   /** Throws INVALID for an invalid option. */
   constructor(options: OutboxOptions = {}) {
     checkOptions(options, 'an outbox', outboxOptions);
-    checkCodecOption(options.codec);
     this.#table = new OutboxTable(options.table ?? 'taskd_outbox');
-    this.#codec = options.codec;
+    this.#format = formatIn(options);
     this.sql = this.#table.definition;
   }
 
@@ -91,9 +93,9 @@ export class Outbox<T extends TaskMap<T> = AnyTasks> {
     else checkNotMisplaced(options, 'outbox.submit', 'three', submitRemedy);
     const appName = isTask(target) ? target.app : target;
     checkName(appName, 'the app');
-    const made = isTask(target) ? submissionOf(target, given, options, this.#codec) : (given as Submission);
+    const made = isTask(target) ? submissionOf(target, given, options, this.#format) : (given as Submission);
     const submission = made instanceof Promise ? await made : made;
-    const record = runSubmit(0, submission, this.#clock, this.#codec);
+    const record = runSubmit(0, submission, this.#clock, this.#format);
     await this.#table.insert(transaction, appName, submission.processor, taskd.RunSubmit.encode(record).finish());
   }
 

@@ -25,12 +25,12 @@ export interface OutgoingRecord extends Delay {
 
 /**
  * Encodes `value` as JSON in UTF-8, as a task's arguments are. If it has types such as `Date` or `Map`, the record gets
- * the header `taskd.types`, from which `record.json()` restores them. Throws INVALID for a function, a getter of a class,
- * a cycle or a promise.
+ * the header `taskd.types`, from which `record.json()` restores them. An instance with `toJSON` becomes its JSON. Throws
+ * INVALID for a function, a getter of another class, a cycle or a promise.
  */
 export function json(value: unknown): Uint8Array {
   if (value === undefined) throw invalid("undefined can't be written as JSON: pass plain data");
-  const { json: text, types } = toJson(value, 'the value', noClasses, ways.arguments);
+  const { json: text, types } = toJson(value, 'the value', noClasses.takingJson, ways.arguments);
   const bytes = Buffer.from(text, 'utf8');
   return asShown(bytes, types === '' ? bytes : joinPayload(bytes, types));
 }

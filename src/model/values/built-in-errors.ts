@@ -5,6 +5,7 @@ const plainClasses = [Error, EvalError, RangeError, ReferenceError, SyntaxError,
 const makers = new Map<unknown, (message: string, name: string) => Error>([
   ...plainClasses.map((made) => [made.name, (message: string) => new made(message)] as const),
   ['AggregateError', (message) => new AggregateError([], message)],
+  ['SuppressedError', (message) => new SuppressedError(undefined, undefined, message)],
   ['DOMException', (message, name) => new DOMException(message, name)],
 ]);
 

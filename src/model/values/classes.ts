@@ -1,4 +1,4 @@
-/** The option `classes` of a task: the only classes, apart from built-in ones, whose instances a payload can restore. */
+/** The option `classes`: the only classes, apart from built-in ones, whose instances a payload can restore. */
 import { invalid } from '../../base/errors.js';
 import { isRecord } from '../../base/objects.js';
 import { shown } from '../../base/options.js';
@@ -26,8 +26,18 @@ export interface ForeignClass {
   toJSON?(instance: any): unknown;
 }
 
+/** An entry of `classes` for a class whose instances are to arrive as their JSON, such as `{ class: ObjectId, asJson: true }`. */
+export interface JsonClass {
+  /** The class, which has `toJSON`. Its subclasses count too. */
+  readonly class: Pick<ListedClass, 'name' | 'prototype'>;
+  /** An instance arrives as what its `toJSON` returns, and so do the instances of unlisted classes inside that. */
+  readonly asJson: true;
+}
+
 /** Payloads name a class by its `name`, or by its key in an object, which a minifier leaves alone. */
-export type ClassList = readonly (ListedClass | ForeignClass)[] | Readonly<Record<string, ListedClass | ForeignClass>>;
+export type ClassList =
+  | readonly (ListedClass | ForeignClass | JsonClass)[]
+  | Readonly<Record<string, ListedClass | ForeignClass | JsonClass>>;
 
 /** @internal */
 export interface ClassEntry {
@@ -35,17 +45,23 @@ export interface ClassEntry {
   readonly fromJSON: ((json: unknown) => unknown) | undefined;
   /** Undefined if the instance's own `toJSON` applies. */
   readonly toJSON: ((instance: object) => unknown) | undefined;
+  readonly asJson?: true;
 }
 
 function entryOf(given: unknown, key: string, remedy: string): ClassEntry & { readonly name: string } {
   const entry: Record<string, unknown> = isRecord(given) ? given : { class: given, fromJSON: Object(given).fromJSON };
-  const { class: made, fromJSON, toJSON } = entry;
+  const { class: made, fromJSON, toJSON, asJson } = entry;
   if (typeof made !== 'function' || typeof made.prototype !== 'object' || made.prototype === null) {
     throw invalid(`classes has ${shown(given)} at ${key}: ${remedy}`);
   }
+  if (asJson !== undefined) {
+    if (asJson === true && (fromJSON ?? toJSON) === undefined && typeof made.prototype.toJSON === 'function')
+      return { name: made.name, prototype: made.prototype, fromJSON: undefined, toJSON: undefined, asJson };
+    throw invalid(`the entry for ${made.name} in classes has asJson: give only true, and a class that has toJSON`);
+  }
   if (made !== given && (typeof fromJSON !== 'function' || typeof (toJSON ?? made.prototype.toJSON) !== 'function')) {
     throw invalid(
-      `the entry for ${made.name} in classes needs the function fromJSON, and toJSON if the class has none`,
+      `the entry for ${made.name} in classes needs asJson, or the function fromJSON, and toJSON if the class has none`,
     );
   }
   const bound = (method: unknown) => (typeof method === 'function' ? method.bind(given) : undefined);
@@ -56,6 +72,9 @@ function entryOf(given: unknown, key: string, remedy: string): ClassEntry & { re
 export class Classes {
   readonly #byName = new Map<string, ClassEntry>();
   readonly #names = new Map<object, string>();
+  /** The results of `with`. */
+  readonly #joined = new WeakMap<Classes, Classes>();
+  #takingJson: Classes | undefined;
 
   /** Throws INVALID unless `given` is a `ClassList`. */
   constructor(given: unknown = []) {
@@ -85,6 +104,11 @@ export class Classes {
     return this.#byName.get(name as string);
   }
 
+  /** The entry for a class that the sender has not listed, and so has named by `labelOf`. */
+  labelled(label: unknown): ClassEntry | undefined {
+    return this.named(label) ?? this.#byName.values().find(({ prototype }) => labelOf(prototype) === label);
+  }
+
   /** The name of the nearest listed class of which `instance` is an instance. */
   nameOf(instance: object): string | undefined {
     if (this.#names.size === 0) return undefined;
@@ -93,12 +117,28 @@ export class Classes {
     return this.#names.get(prototype!);
   }
 
-  /** These classes, and those of `other` that have other names. */
-  with(other: Classes): Classes {
-    if (other.#byName.size === 0) return this;
-    const both = new Classes();
-    for (const [name, entry] of new Map([...other.#byName, ...this.#byName])) both.#add(name, entry);
+  /** These classes, and those of `other` that have other names. It may come from another copy of this package. */
+  with(other: Classes | undefined): Classes {
+    if (other === undefined || other === noClasses) return this;
+    let both = this.#joined.get(other);
+    if (both === undefined) this.#joined.set(other, (both = Classes.#of([...other.entries, ...this.#byName])));
     return both;
+  }
+
+  /** The same classes, for a value whose JSON a schema checks: each other class with `toJSON` counts as `asJson`. */
+  get takingJson(): Classes {
+    const made = (this.#takingJson ??= Classes.#of(this.#byName));
+    return (made.#takingJson = made);
+  }
+
+  get takesJson(): boolean {
+    return this.#takingJson === this;
+  }
+
+  static #of(entries: Iterable<[name: string, entry: ClassEntry]>): Classes {
+    const classes = new Classes();
+    for (const [name, entry] of new Map(entries)) classes.#add(name, entry);
+    return classes;
   }
 }
 
@@ -108,3 +148,17 @@ export const noClasses: Classes = new Classes();
 /** For a listed class whose instances can't be made from their fields. @internal */
 export const formRemedy = (name: unknown): string =>
   `give ${name} toJSON() and a static fromJSON(), or list it as { class: ${name}, fromJSON }`;
+
+/** For a class with `toJSON` that isn't listed. @internal */
+export const jsonRemedy = (label: unknown): string =>
+  `add { class: ${label}, fromJSON: (json) => … } to classes to get an instance, or { class: ${label}, asJson: true } to get its JSON`;
+
+/** What people call the class of an instance, or of a prototype. A tag outlives a minifier. @internal */
+export function labelOf(value: object): string {
+  const tag = Object.prototype.toString.call(value).slice(8, -1);
+  return (Symbol.toStringTag in value && tag !== 'Object' ? tag : value.constructor?.name) || 'a class';
+}
+
+/** Returns undefined if there are none. Throws INVALID unless `given` is a `ClassList`. @internal */
+export const classesIn = (given: unknown): Classes | undefined =>
+  given === undefined ? undefined : new Classes(given);

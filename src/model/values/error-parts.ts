@@ -53,3 +53,24 @@ export function hasUrlSecrets({ buffer, byteOffset, byteLength }: ArrayBufferVie
   const text = Buffer.from(buffer, byteOffset, byteLength).toString('latin1');
   return withoutUrlSecrets(text) !== text;
 }
+
+/** The registered symbols of an error and its classes, by which libraries such as the AI SDK recognize their errors. */
+export function brandsOf(error: object): Map<string, symbol> {
+  const brands = new Map<string, symbol>();
+  for (let at: object | null = error; at !== null; at = Object.getPrototypeOf(at)) {
+    for (const symbol of Object.getOwnPropertySymbols(at)) {
+      const key = Symbol.keyFor(symbol);
+      // A copy of a child's `Throttled` must not throttle its caller.
+      if (key !== undefined && !key.startsWith('taskd.')) brands.set(key, symbol);
+    }
+  }
+  return brands;
+}
+
+export function withBrands<E extends object>(error: E, brands: object): E {
+  for (const [key, value] of Object.entries(brands)) {
+    if (!key.startsWith('taskd.'))
+      Object.defineProperty(error, Symbol.for(key), { value, writable: true, configurable: true });
+  }
+  return error;
+}

@@ -5,9 +5,12 @@ import { isPlain, isRecord } from '../../base/objects.js';
 import { thrownLine } from '../../base/user-code.js';
 import { daysInMonth } from '../../timer/civil-date.js';
 import { builtInError, mainErrorFields } from './built-in-errors.js';
-import { type Classes, formRemedy } from './classes.js';
+import { type Classes, formRemedy, jsonRemedy } from './classes.js';
 import { datesTypes, withDates } from './dates.js';
+import { withBrands } from './error-parts.js';
 import { hide, isSymbolName, lose, withSymbolsByName } from './lost-parts.js';
+import { failureOf, guarded, StandIn, seal, unsealed } from './only-json.js';
+import { temporalNames, temporalOf } from './temporal.js';
 import { atPath, pathText, type ValuePath } from './value-path.js';
 
 /** Short types can select many parts. This bounds the work: for any payload, and for each character of its JSON. */
@@ -74,7 +77,8 @@ function listOf<T>(json: unknown, wanted: string, fits: (item: unknown) => boole
   return json;
 }
 
-function errorOf(json: unknown, [className, enumerable, others]: readonly unknown[]): Error {
+function errorOf(given: unknown, [className, enumerable, others]: readonly unknown[]): Error {
+  const json = isObject(given) && unsealed(given);
   need(isObject(json) && typeof json['name'] === 'string' && typeof json['message'] === 'string', 'an error');
   const error = builtInError(className, json['message'], json['name']);
   const shown = listOf(enumerable ?? [], 'names');
@@ -82,7 +86,9 @@ function errorOf(json: unknown, [className, enumerable, others]: readonly unknow
   delete error.stack;
   for (const key of Reflect.ownKeys(json) as string[]) {
     const field = Object.getOwnPropertyDescriptor(json, key)!;
-    if (field.get !== undefined) lose(error, key, field.get as () => never);
+    // Loggers read each enumerable field of an error.
+    const fail = field.get ?? failureOf(field.value);
+    if (fail !== undefined) lose(error, key, fail as () => never);
     else if (mainErrorFields.includes(key) ? shown.includes(key) : !hidden.includes(key))
       Object.defineProperty(error, key, field);
     else if (key !== 'name' || error.name !== field.value) define(error, key, field.value, false);
@@ -97,6 +103,7 @@ const numberArrays = [
   Uint16Array,
   Int32Array,
   Uint32Array,
+  Float16Array,
   Float32Array,
   Float64Array,
 ];
@@ -121,6 +128,7 @@ const makers = new Map<unknown, Maker>(
       return Number(json);
     },
     bigint: (json) => {
+      if (isBigint(json)) return json;
       // A number prints the digits that the JSON had, or else `parseExactly` has made it a bigint.
       need(typeof json !== 'string' && /^-?\d+$/.test(String(json)) && !Array.isArray(json), 'an integer');
       return BigInt(String(json));
@@ -133,6 +141,23 @@ const makers = new Map<unknown, Maker>(
       const [, source, flags] = (typeof json === 'string' && /^\/(.+)\/(\w*)$/s.exec(json)) || [];
       need(source, 'a regular expression');
       return new RegExp(source, flags);
+    },
+    boxed: (inner) => {
+      need(['string', 'number', 'boolean', 'bigint'].includes(typeof inner), 'a primitive');
+      return Object(inner);
+    },
+    nullPrototype: (json) => {
+      need(isObject(json), 'an object');
+      return Object.setPrototypeOf(json, null);
+    },
+    rawJSON: (json, [text]) => {
+      const raw = (JSON as unknown as { rawJSON(text: unknown): unknown }).rawJSON(text);
+      need(JSON.parse(text as string) === (isBigint(json) ? Number(json) : json), `the value of its raw JSON`);
+      return raw;
+    },
+    symbols: (error, [brands]) => {
+      need(error instanceof Error && isObject(brands), 'an error');
+      return withBrands(error, brands);
     },
     Set: (json) => new Set(listOf(json, 'an array')),
     Map: (json) => new Map(listOf<[unknown, unknown]>(json, 'an array of pairs', isPair)),
@@ -196,6 +221,7 @@ class Reader {
       this.path.push(key);
       const value = this.read(isThere ? json[key] : undefined, own);
       if (Array.isArray(own) && own[0] === 'lost') lose(json, key, value as () => never);
+      else if (value instanceof StandIn) seal(json, key, value);
       else if (isThere) json[key] = value;
       else define(json, key, value, true);
       this.path.pop();
@@ -219,8 +245,13 @@ class Reader {
     const make = makers.get(name) ?? (this.#areOld ? undefined : makersForPython.get(name));
     if (make !== undefined) return make(inner, details);
     need(typeof name === 'string', 'the name of a type');
-    const [label, members] = details;
-    const unlisted = (): string => `add ${label} to the classes of the task that reads it`;
+    const [label, members, leftOut] = details;
+    if (temporalNames.has(name)) {
+      need(typeof inner === 'string', 'text');
+      const remedy = 'read it in a runtime that has Temporal';
+      return temporalOf(name, inner) ?? (this.#classes.takesJson ? inner : this.#standIn(inner, name, remedy));
+    }
+    const unlisted = (): string => `add ${label} to the classes of the task, client or worker that reads it`;
     switch (name) {
       case 'lost': {
         need(inner == null, 'null, or no field');
@@ -239,22 +270,41 @@ class Reader {
       case 'instance': {
         need(typeof inner === 'object' && inner !== null, 'an object');
         const listed = this.#classes.named(label);
-        return listed ? Object.setPrototypeOf(inner, listed.prototype) : this.#lose(inner, members, label, unlisted());
+        return listed && !listed.asJson
+          ? Object.setPrototypeOf(inner, listed.prototype)
+          : this.#lose(inner, members, label, unlisted());
       }
       case 'fromJSON': {
         const listed = this.#classes.named(label);
-        if (listed === undefined) return inner;
+        // Before 0.7.0, a reader without the class got its JSON.
+        if (listed === undefined) return leftOut === undefined ? inner : this.#onlyJson(inner, label, leftOut);
+        if (listed.asJson) return inner;
         if (listed.fromJSON !== undefined) return listed.fromJSON(inner);
-        const fields = isObject(inner) ? inner : undefined;
+        const fields = isObject(inner) ? unsealed(inner) : undefined;
         const instance = Object.setPrototypeOf({ ...fields }, listed.prototype);
         // The class's own `toJSON` would read the fields that are lost.
         define(instance, 'toJSON', () => (fields ? { ...fields, ...instance } : inner), false);
         for (const each of this.#names(members)) delete instance[each];
         return this.#lose(instance, members, label, formRemedy(label));
       }
+      case 'toJSON':
+        return this.#onlyJson(inner, label, members);
       default:
         return inner;
     }
+  }
+
+  /** For what the `toJSON` of a class has returned, unless both sides list that by the same name. */
+  #onlyJson(json: unknown, label: unknown, leftOut: unknown): unknown {
+    const listed = this.#classes.labelled(label);
+    if (listed?.fromJSON !== undefined) return listed.fromJSON(json);
+    if (listed?.asJson || this.#classes.takesJson) return json;
+    if (typeof json !== 'object' || json === null) return this.#standIn(json, String(label), jsonRemedy(label));
+    return this.#lose(json, leftOut, label, jsonRemedy(label), hide);
+  }
+
+  #standIn(json: unknown, label: string, remedy: string): object {
+    return guarded(new StandIn(json, label), this.#thrower([...this.path], `it was an instance of ${label}`, remedy));
   }
 
   #lose(holder: unknown, members: unknown, label: unknown, remedy: string, mark: typeof lose = lose): unknown {

@@ -1,6 +1,6 @@
 import { newHasher } from '../../base/digest.js';
 import { isBytes } from '../../base/options.js';
-import { isJson, type Payload, type PayloadCodec } from '../payload.js';
+import { isJson, type Payload, type PayloadFormat } from '../payload.js';
 import { splitPayload } from './trailer.js';
 
 /**
@@ -10,7 +10,7 @@ import { splitPayload } from './trailer.js';
 export function itemsDigest(
   items: readonly Payload[],
   encoded: readonly Uint8Array[],
-  codec?: PayloadCodec,
+  format?: PayloadFormat,
 ): Uint8Array {
   const hasher = newHasher();
   const length = Buffer.alloc(4);
@@ -18,7 +18,7 @@ export function itemsDigest(
     const item = items[i];
     const bytes = isBytes(item)
       ? item
-      : ((isJson(codec) ? undefined : comparableJson(item)) ?? splitPayload(payload).body);
+      : ((isJson(format) ? undefined : comparableJson(item)) ?? splitPayload(payload).body);
     length.writeUInt32BE(bytes.length);
     hasher.update(length);
     hasher.update(bytes);

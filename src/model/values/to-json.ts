@@ -3,12 +3,14 @@
 import { isDeepStrictEqual, types as kinds } from 'node:util';
 import { asBuffer } from '../../base/bytes.js';
 import { invalid } from '../../base/errors.js';
+import { integerDigitsMax } from '../../base/limits.js';
 import { isPlain } from '../../base/objects.js';
+import { fieldOf } from '../../base/thrown.js';
 import { thrownLine } from '../../base/user-code.js';
 import { builtInClassOf } from './built-in-errors.js';
-import { type Classes, formRemedy } from './classes.js';
+import { type ClassEntry, type Classes, formRemedy, jsonRemedy, labelOf } from './classes.js';
 import { isoText, looksLikeDate } from './dates.js';
-import { partsOfError, storablePart } from './error-parts.js';
+import { brandsOf, partsOfError, storablePart } from './error-parts.js';
 import { sentinelInteger, withDigits } from './exact-json.js';
 import {
   contentSymbols,
@@ -20,6 +22,8 @@ import {
   membersOf,
   privateMembers,
 } from './lost-parts.js';
+import { unsealed } from './only-json.js';
+import { temporalNames } from './temporal.js';
 import { atPath, type ValuePath } from './value-path.js';
 
 /** What becomes of the parts that can't be carried. */
@@ -68,6 +72,11 @@ type Fields = Record<string, unknown>;
 
 const symbolRemedy = 'send its content under a name, or remove the key if the receiver needs none of it';
 
+const integerLimit = 10n ** BigInt(integerDigitsMax);
+const longInteger = [`an integer of more than ${integerDigitsMax} digits`, 'send it as text or bytes'] as const;
+
+const { isRawJSON } = JSON as unknown as { isRawJSON(value: unknown): value is { readonly rawJSON: string } };
+
 const hasToJson = (value: object): value is { toJSON(): unknown } => typeof (value as Fields)['toJSON'] === 'function';
 
 /** Unlike `instanceof`, the tag also works for a value from another realm. */
@@ -97,8 +106,11 @@ class Writer {
   readonly #parents: object[] = [];
   /** Inside an error: the key of the current part. Credentials are removed there. */
   #keyInError: string | undefined;
+  /** The reader of the current part expects the JSON of unlisted classes: it is a schema or a `fromJSON`, or has asked for it. */
+  #takesJson: boolean;
 
   constructor(classes: Classes, rules: LossRules) {
+    this.#takesJson = classes.takesJson;
     this.#classes = classes;
     this.#rules = rules;
   }
@@ -110,10 +122,17 @@ class Writer {
     if (typeof value === 'string' && looksLikeDate(value)) this.hasOnlyDates = false;
     if (typeof value === 'string' || typeof value === 'boolean') return value;
     if (value === undefined) return this.#named('undefined', undefined);
-    if (typeof value === 'bigint') return this.#named('bigint', this.#integer(value));
+    if (typeof value === 'bigint') {
+      const isShort = -integerLimit < value && value < integerLimit;
+      return isShort ? this.#named('bigint', this.#integer(value)) : this.#lost(...longInteger);
+    }
     if (typeof value === 'function' && hasToJson(value)) return this.#object(value);
-    if (this.#rules.marksLost && this.#parents.length > 0) return this.#named('lost', undefined, [`a ${typeof value}`]);
-    throw new Refusal(`a ${typeof value}`, 'leave it out, or send data in its place');
+    return this.#lost(`a ${typeof value}`, 'leave it out, or send data in its place');
+  }
+
+  #lost(part: string, remedy: string): unknown {
+    if (this.#rules.marksLost && this.#parents.length > 0) return this.#named('lost', undefined, [part]);
+    throw new Refusal(part, remedy);
   }
 
   /** The present `types` become the inner types. */
@@ -146,7 +165,7 @@ class Writer {
     this.#parents.push(value);
     let json: unknown;
     if (hasToJson(value) || (prototype !== Object.prototype && prototype !== Array.prototype)) {
-      json = this.#instance(value, prototype);
+      json = this.#instance(unsealed(value), prototype);
     } else json = Array.isArray(value) ? this.#array(value) : this.#literal(value as Fields);
     const lost = lostEarlier(value);
     if (lost?.length) this.#lostMembers(json, 'an earlier result', lost, 'send the parts that it has');
@@ -250,7 +269,8 @@ class Writer {
   /** Any object but a literal without `toJSON`. */
   #instance(value: object, prototype: object | null): unknown {
     if (kinds.isPromise(value)) return this.#promise();
-    if (kinds.isBoxedPrimitive(value)) return this.write(value.valueOf());
+    if (kinds.isSymbolObject(value)) return this.write(value.valueOf());
+    if (isRawJSON(value)) return this.#raw(value);
     const outerKey = this.#keyInError;
     if (isError(value)) this.#keyInError ??= '';
     const name = this.#classes.nameOf(value);
@@ -259,10 +279,17 @@ class Writer {
     return json;
   }
 
+  #raw(value: { readonly rawJSON: string }): unknown {
+    const text = value.rawJSON;
+    if (/^-?\d+$/.test(text) && text.replace('-', '').length > integerDigitsMax) return this.#lost(...longInteger);
+    return this.#named('rawJSON', value, [text]);
+  }
+
   #unlisted(value: object, prototype: object | null): unknown {
-    const [json, builtIn] = this.#builtIn(value, hasToJson(value)) ?? [this.#content(value)];
-    if (hasToJson(value) && !isError(value)) return json;
-    const label = labelOf(prototype);
+    const made = this.#builtIn(value, hasToJson(value));
+    if (made === undefined && hasToJson(value)) return this.#unlistedForm(value, prototype);
+    const [json, builtIn] = made ?? [this.#content(value, prototype)];
+    const label = labelOf(value);
     const { all } = membersOf(prototype);
     if (builtIn === undefined && hidesContent(value)) {
       const remedy = `send its content in plain objects and arrays, or ${formRemedy(label)}`;
@@ -270,21 +297,49 @@ class Writer {
     }
     const getters = gettersOf(value, builtIn);
     // These refuse no arguments, but must not be undefined or "[object Object]" in silence.
-    const hidden = hasToJson(value) ? getters.splice(0) : builtIn ? hiddenInArray(value) : hiddenInInstance(value);
+    const hidden = builtIn ? hiddenInBuiltIn(value, builtIn) : hiddenInInstance(value);
+    if (hasToJson(value)) hidden.push(...getters.splice(0));
     if (hidden.length > 0) this.#named('hiddenMembers', json, [label, hidden]);
-    const remedy = `send its value in a plain object, give ${label} a toJSON(), or add it to the task's classes`;
+    const remedy = `send its value in a plain object, or add ${label} to the task's classes`;
     return getters.length === 0 ? json : this.#lostMembers(json, label, getters, remedy);
   }
 
-  #content(value: object): unknown {
-    if (hasToJson(value)) return this.#form(value, value.toJSON());
-    return isPlain(value) ? this.#literal({ ...value }) : this.#fields({ ...value });
+  #content(value: object, prototype: object | null): unknown {
+    if (!isPlain(value)) return this.#fields({ ...value });
+    const json = this.#literal({ ...value });
+    return prototype === null ? this.#named('nullPrototype', json) : json;
+  }
+
+  #unlistedForm(value: { toJSON(): unknown }, prototype: object | null): unknown {
+    const form = value.toJSON();
+    // These have no class that could be listed.
+    const isLiteral = isPlain(value) || prototype === Array.prototype || typeof value === 'function';
+    if (this.#takesJson || isLiteral) return this.#form(value, form);
+    const label = labelOf(value);
+    if (typeof form === 'object' && form !== null) {
+      const [json, leftOut] = [this.#form(value, form), leftOutOf(value, form)];
+      return leftOut.length === 0 ? json : this.#named('toJSON', json, [label, leftOut]);
+    }
+    if (this.#rules.marksLost) return this.#named('toJSON', this.write(form), [label]);
+    throw new Refusal(`an instance of ${label}, of which only the JSON would arrive`, jsonRemedy(label));
+  }
+
+  /** Like `#form`, for the class of `entry`. */
+  #listedForm(value: object, form: unknown, { asJson, fromJSON }: ClassEntry): unknown {
+    const outer = this.#takesJson;
+    this.#takesJson ||= asJson === true || fromJSON !== undefined;
+    try {
+      return this.#form(value, form);
+    } finally {
+      this.#takesJson = outer;
+    }
   }
 
   /** `name` is that of the nearest listed class. */
   #listed(value: object, prototype: object, name: string): unknown {
     const listed = this.#classes.named(name)!;
-    const label = labelOf(prototype);
+    if (listed.asJson) return this.#listedForm(value, (value as { toJSON(): unknown }).toJSON(), listed);
+    const label = prototype.constructor?.name || 'a class';
     let isOtherClass = prototype !== listed.prototype;
     let json: unknown;
     const hasForm = listed.toJSON !== undefined || hasToJson(value);
@@ -295,7 +350,7 @@ class Writer {
       isOtherClass &&= Object.getPrototypeOf(listed.fromJSON?.(form) ?? {}) !== prototype;
       const lost = listed.fromJSON ? [] : lostInForm(value, form);
       if (lost.length > 0) this.#refuseUnlessMarked(label, lost, formRemedy(label));
-      json = this.#named('fromJSON', this.#form(value, form), lost.length === 0 ? [name] : [name, lost]);
+      json = this.#named('fromJSON', this.#listedForm(value, form, listed), [name, lost, leftOutOf(value, form)]);
     } else {
       const getters = gettersOf(value, builtIn).filter((each) => each in listed.prototype);
       const members = builtIn ? getters : [...getters, ...membersOf(listed.prototype).conversions];
@@ -320,11 +375,14 @@ class Writer {
     if (kinds.isRegExp(value)) return [this.#named('RegExp', `/${value.source}/${value.flags}`), RegExp.prototype];
     if (Buffer.isBuffer(value)) return [this.#bytes(value), Buffer.prototype];
     if (isError(value)) return this.#error(value);
+    if (temporalNames.has(tag) && hasToJson(value)) return [this.#named(tag, value.toJSON()), value];
     if (isOwnForm) return undefined;
+    if (kinds.isBoxedPrimitive(value))
+      return [this.#named('boxed', this.write(value.valueOf())), Object(value.valueOf())];
     if (Array.isArray(value)) return [this.#array(value, Array.from(value)), Array.prototype];
     if (kinds.isSet(value)) return [this.#named('Set', this.#items([...value])), Set.prototype];
     if (kinds.isMap(value)) return [this.#named('Map', this.#items(this.#pairs(value))), Map.prototype];
-    if (kinds.isAnyArrayBuffer(value)) return [this.#named('ArrayBuffer', this.#bytes(new Uint8Array(value))), value];
+    if (kinds.isArrayBuffer(value)) return [this.#named('ArrayBuffer', this.#bytes(new Uint8Array(value))), value];
     if (!ArrayBuffer.isView(value)) return undefined;
     const isRaw = tag === 'Uint8Array' || tag === 'DataView';
     const { buffer, byteOffset, byteLength } = value;
@@ -345,6 +403,9 @@ class Writer {
     if (this.#rules.omitsStacks) delete fields['stack'];
     const details = hidden.length === 0 ? [className, shown] : [className, shown, hidden];
     const json = this.#named('Error', this.#fields(fields, true), details);
+    const brands = Array.from(brandsOf(error), ([key, symbol]) => [key, storablePart(key, fieldOf(error, symbol), '')]);
+    const kept = brands.filter(([, each]) => isPlainScalar(each));
+    if (kept.length > 0) this.#named('symbols', json, [Object.fromEntries(kept)]);
     return [json, className === 'DOMException' ? DOMException.prototype : fields];
   }
 
@@ -377,8 +438,6 @@ class Writer {
   }
 }
 
-const labelOf = (prototype: object | null): string => prototype?.constructor?.name || 'a class';
-
 /** The getters of the class of `value`, apart from those that `builtIn` has. */
 function gettersOf(value: object, builtIn: object = {}): string[] {
   return membersOf(Object.getPrototypeOf(value)).getters.filter(
@@ -392,8 +451,23 @@ function hiddenInInstance(value: object): string[] {
   return [...membersOf(Object.getPrototypeOf(value)).conversions, ...contentSymbols(value).map(String)];
 }
 
-/** The fields of an array's subclass that aren't enumerable, such as the `count` of a query's rows. */
-function hiddenInArray(value: object): string[] {
+/** The getters, public fields and conversions of an instance that the `form` from its `toJSON` lacks, if that is an object. */
+function leftOutOf(value: object, form: unknown): string[] {
+  if (typeof form !== 'object' || form === null) return [];
+  const { getters, conversions } = membersOf(Object.getPrototypeOf(value));
+  const fields = Object.keys(value).filter((key) => !/^(?:[_$]|\d+$|toJSON$)/.test(key));
+  return [...[...getters, ...fields].filter((name) => !(name in form)), ...conversions];
+}
+
+/** What a subclass of `Date` has for a zone of its own, and the hidden fields of an array, such as the `count` of a query's rows. */
+function hiddenInBuiltIn(value: object, builtIn: object): string[] {
+  if (builtIn === Date.prototype) {
+    // Another realm has its own `Date`.
+    let base: object = Object.getPrototypeOf(value);
+    while (!isPlain(base)) base = Object.getPrototypeOf(base);
+    const overridden = membersBeyond(base, Object.getPrototypeOf(value)).filter((name) => name in builtIn);
+    return [...Object.keys(value), ...overridden.filter((name) => /^(?:[gs]et(?!Time$|UTC)|to\w*String$)/.test(name))];
+  }
   if (!Array.isArray(value)) return [];
   const isHidden = (key: string): boolean => !Object.prototype.propertyIsEnumerable.call(value, key);
   return extraKeys(Object.getOwnPropertyNames(value)).filter(isHidden);

@@ -11,8 +11,9 @@
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
-import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { type PayloadFormat, resultValue } from '../../model/payload.js';
 import { compensationMsMax } from '../../model/steps.js';
+import type { ThrownClasses } from '../../model/thrown-classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -45,11 +46,12 @@ const stopGraceMs = 10_000;
 const ruleWarningMs = 10_000;
 
 /**
- * The user's options for attempts. `codec` encodes and decodes payloads instead of JSON. `retryRule` can override the
+ * The user's options for attempts. `format` is that of its payloads. `retryRule` can override the
  * run's own retry delays.
  */
 export interface AttemptRules {
-  readonly codec?: PayloadCodec | undefined;
+  readonly format?: PayloadFormat;
+  readonly thrownClasses?: ThrownClasses;
   readonly retryRule?: RetryRule | undefined;
 }
 

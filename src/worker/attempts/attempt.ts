@@ -8,6 +8,7 @@ import type { Labels } from '../../model/labels.js';
 import {
   decodePayload,
   encodePayload,
+  isJson,
   type PayloadFormat,
   parsePayload,
   ways,
@@ -89,7 +90,7 @@ export class Attempt extends DispatchedLease {
   declare isHeld?: true;
   /** The task that is executed, if it has `schema` or `signals`. */
   declare task?: DeclaredTask;
-  /** The classes that the task lists. */
+  /** The classes that the task and its worker list. */
   classes: Classes = noClasses;
   /** The schema has accepted the arguments unchanged, and the journal doesn't say so yet. */
   declare acceptsArguments?: true;
@@ -124,7 +125,8 @@ export class Attempt extends DispatchedLease {
   }
 
   get format(): PayloadFormat {
-    return this.stepHost?.codec ?? this.classes;
+    const ofWorker = this.stepHost?.format;
+    return isJson(ofWorker) ? this.classes : ofWorker;
   }
 
   /** See `TaskContext.after`. */
@@ -309,6 +311,13 @@ export class Attempt extends DispatchedLease {
   threw(thrown: unknown): Promise<NonNullable<Failure>> | undefined {
     const execution = this.#flow?.execution;
     if (execution?.isSuspended) return new Promise(() => execution.suspension.failed(thrown));
+    // On a worker with the class, the code has gone on from that error.
+    const fitted = execution?.mayThrowForLackedClass(thrown) ? this.flow.fitted() : undefined;
+    return fitted === undefined ? this.#fail(thrown) : fitted.then(() => this.#fail(thrown)!);
+  }
+
+  #fail(thrown: unknown): Promise<NonNullable<Failure>> | undefined {
+    const execution = this.#flow?.execution;
     this.#flow?.writeRepeated();
     if (execution !== undefined) return execution.threw(thrown).finally(() => this.cleanUp());
     const mustCleanUp = (this.deferred ?? this.output ?? this.corrections) !== undefined;

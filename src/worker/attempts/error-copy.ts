@@ -2,31 +2,34 @@
 
 import { isError, withoutCredentials, withoutUrlSecrets } from '../../base/credentials.js';
 import { errorCopyLengthMax } from '../../base/limits.js';
-import { isPlain } from '../../base/objects.js';
+import { hasFields, isPlain } from '../../base/objects.js';
 import { sharedErrorClasses } from '../../base/package-copies.js';
 import { shortened } from '../../base/shortened.js';
-import { describeThrown } from '../../base/thrown.js';
+import { describeThrown, fieldOf } from '../../base/thrown.js';
 import { type ErrorCopy, errorKey, isNestedError } from '../../model/copied-error.js';
-import { ways } from '../../model/payload.js';
+import { encodePayload, resultValue, ways } from '../../model/payload.js';
+import type { ThrownClasses } from '../../model/thrown-classes.js';
 import { builtInClassOf } from '../../model/values/built-in-errors.js';
-import type { Classes } from '../../model/values/classes.js';
-import { branchFields, errorKeys, hasUrlSecrets } from '../../model/values/error-parts.js';
+import { type Classes, labelOf } from '../../model/values/classes.js';
+import { branchFields, brandsOf, errorKeys, hasUrlSecrets } from '../../model/values/error-parts.js';
+import { membersOf } from '../../model/values/lost-parts.js';
+import { StandIn, unsealed } from '../../model/values/only-json.js';
 import { toJson } from '../../model/values/to-json.js';
-import { errorTextMax } from './run-error.js';
+import { AttemptStopped, errorTextMax } from './run-error.js';
 
 const fieldsMax = 200;
 /** Counts causes and nested fields together. */
 const depthMax = 16;
 const mainKeys = ['name', 'message', ...branchFields];
-const keptFirst = [...mainKeys, 'fields', 'cause', 'base', 'classes', errorKey];
+const keptFirst = [...mainKeys, 'fields', 'cause', 'base', 'classes', 'symbols', errorKey];
 
 /**
  * Who reads a copy:
  * - 'worker': the listeners, middleware and retry rule of this worker, which must see the error's own name.
- * - 'journal': the same task. An error that sets no name gets the name of its class.
- * - 'caller': the same, but the reader may list classes that this task doesn't. So the copy names those too.
+ * - 'store': any worker or client, which may know classes that this one doesn't list. So the copy names those too, and has the
+ *   values of their getters. An error that sets no name gets the name of its class.
  */
-export type CopyReader = 'worker' | 'journal' | 'caller';
+export type CopyReader = 'worker' | 'store';
 
 /**
  * Converts a thrown value to an error. An error is returned unchanged, even if it comes from another realm, such as a
@@ -52,10 +55,12 @@ interface Budget {
 class Copier {
   readonly #classes: Classes;
   readonly #reader: CopyReader;
+  readonly #known: ThrownClasses | undefined;
   /** The objects that contain the current value. */
   readonly #parents: unknown[] = [];
 
-  constructor(classes: Classes, reader: CopyReader) {
+  constructor(classes: Classes, reader: CopyReader, known: ThrownClasses | undefined) {
+    this.#known = known;
     this.#classes = classes;
     this.#reader = reader;
   }
@@ -65,6 +70,10 @@ class Copier {
     const copy = this.#error(error);
     const { cause, ...fields } = copy.fields;
     if (error === thrown || typeof cause !== 'object' || cause === null) return copy;
+    if (hasFields(thrown) && !isPlain(thrown) && this.#classes.nameOf(thrown) === undefined) {
+      const own = this.#error(thrown);
+      return { ...own, fields: { ...copy.fields, ...own.fields } };
+    }
     // Some libraries throw plain objects, whose fields the catching code expects on the error.
     if (isPlain(cause)) return { fields: { ...cause, ...copy.fields } };
     if (this.#classes.nameOf(cause) === undefined) return copy;
@@ -74,17 +83,25 @@ class Copier {
   #error(error: object, budget?: Budget): ErrorCopy {
     // The stack is in the error's text.
     const own = copiedKeys(errorKeys(error)).filter((key) => key !== 'stack' || Object.keys(error).includes(key));
-    const { cause, ...fields } = this.#fields(error, [...mainKeys, 'cause', 'errors', ...own], budget);
+    const prototype: object | null = Object.getPrototypeOf(error);
+    const isUnlisted = this.#classes.named(this.#classes.nameOf(error))?.prototype !== prototype;
+    const getters = isUnlisted && this.#reader === 'store' ? copiedKeys(membersOf(prototype).getters) : [];
+    const { cause, ...fields } = this.#fields(error, [...mainKeys, 'cause', 'errors', ...own, ...getters], budget);
     if (this.#reader !== 'worker' && fields['name'] === 'Error') {
       fields['name'] = String(error.constructor?.name || 'Error');
     }
     const base = [...sharedErrorClasses].find(([, own]) => error instanceof own)?.[0] ?? builtInClassOf(error);
-    const classes = this.#classNames(error, base);
+    // The copy of a stop must not pass for a stop of the code that reads it.
+    const classes = error instanceof AttemptStopped ? [] : this.#classNames(error, base);
+    if (isUnlisted && classes[0] === prototype?.constructor?.name) this.#known?.add(classes, prototype!);
     const instance = this.#remade(error, budget);
+    const brands = Object.fromEntries(Array.from(brandsOf(error), ([key, symbol]) => [key, fieldOf(error, symbol)]));
+    const symbols = this.#fields(brands, ownKeys(brands), budget);
     const kind = {
       ...(base !== 'Error' && { base }),
       ...(classes.length > 0 && { classes }),
       ...(instance !== undefined && { instance }),
+      ...(Object.keys(symbols).length > 0 && { symbols }),
     };
     if (isNestedError(cause)) return { fields, ...kind, cause: cause[errorKey] };
     return { fields: cause === undefined ? fields : { ...fields, cause }, ...kind };
@@ -98,7 +115,7 @@ class Copier {
       const name = this.#classes.nameOf(Object.create(at));
       if (name !== undefined && this.#classes.named(name)!.prototype === at) names.push(name);
       else if (own === base || own === 'Error' || own === 'Object') break;
-      else if (this.#reader === 'caller' && this.#classes.named(own) === undefined) names.push(own);
+      else if (this.#reader === 'store' && this.#classes.named(own) === undefined) names.push(own);
     }
     return names;
   }
@@ -108,13 +125,9 @@ class Copier {
     const listed = this.#classes.named(this.#classes.nameOf(value));
     if (listed?.fromJSON === undefined) return undefined;
     try {
-      const form = this.#field(
-        [listed.toJSON ? listed.toJSON(value) : (value as { toJSON(): unknown }).toJSON()],
-        '0',
-        budget,
-        value,
-      );
-      const instance = listed.fromJSON(form);
+      const form = listed.toJSON ? listed.toJSON(value) : (value as { toJSON(): unknown }).toJSON();
+      const copy = encodePayload(this.#field([form], '0', budget, value), 'it', this.#classes.takingJson, ways.result);
+      const instance = listed.fromJSON(resultValue(copy, this.#classes));
       lengthOf(instance, this.#classes);
       return instance;
     } catch {
@@ -147,7 +160,7 @@ class Copier {
       if (typeof value !== 'object' || value === null) return value;
       if (budget.length < 0 || this.#parents.length >= depthMax) return undefined;
       if (isError(value)) return { [errorKey]: this.#error(value, key === 'cause' ? outer : budget) };
-      return this.#object(value, budget);
+      return this.#object(unsealed(value), budget);
     } catch {
       // A getter has thrown, or the value is a revoked proxy.
       return undefined;
@@ -178,11 +191,12 @@ class Copier {
     if (ArrayBuffer.isView(value) || tag === 'ArrayBuffer') return bytesOf(value as ArrayBuffer, budget);
     const listed = this.#classes.named(this.#classes.nameOf(value));
     if (listed?.fromJSON !== undefined) return this.#remade(value, budget);
-    if (listed !== undefined)
+    if (listed !== undefined && !listed.asJson)
       return Object.setPrototypeOf(this.#fields(value, ownKeys(value), budget), listed.prototype);
-    // A decimal or an id.
     const form: unknown = (value as { toJSON?(): unknown }).toJSON?.();
-    if (form !== undefined && typeof form !== 'object') return member(form);
+    if (listed !== undefined) return member(form);
+    // A decimal, an id, or a value of `Temporal`, which the stand-in's tag names.
+    if (form !== undefined && typeof form !== 'object') return new StandIn(member(form), labelOf(value));
     // A promise, a weak map and the like have no fields.
     if (Symbol.toStringTag in value) return undefined;
     // An instance of another class may lead into the internals of a library, so don't follow its references.
@@ -225,10 +239,10 @@ function textOf(copy: unknown, classes: Classes): string {
   return types === '' ? json : `${json.slice(0, -1)},"types":${types}}`;
 }
 
-/** Returns the JSON of an `ErrorCopy`, which fits `errorCopyLengthMax`. Never throws. */
-export function copyOfThrown(thrown: unknown, classes: Classes, reader: CopyReader): string {
+/** Returns the JSON of an `ErrorCopy`, which fits `errorCopyLengthMax`. Adds its unlisted classes to `known`. Never throws. */
+export function copyOfThrown(thrown: unknown, classes: Classes, reader: CopyReader, known?: ThrownClasses): string {
   try {
-    const copy = new Copier(classes, reader).thrown(thrown);
+    const copy = new Copier(classes, reader, known).thrown(thrown);
     const cutting = { first: keptFirst, lengthOf: (part: unknown) => lengthOf(part, classes) };
     let text = textOf(copy, classes);
     // The types repeat the names of fields, for which `shortened` leaves no room.

@@ -3,7 +3,7 @@
  * must lose no field: see `KeptSchemas` in tasks.proto. A worker that has got none checks nothing.
  */
 import { droppedField } from '../../model/dropped-field.js';
-import { decodePayload, type PayloadCodec, parsePayload, payloadText } from '../../model/payload.js';
+import { decodePayload, isJson, type PayloadFormat, parsePayload, payloadText } from '../../model/payload.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Attempt } from './attempt.js';
 
@@ -21,12 +21,12 @@ interface Differences {
 
 export class KeptFields {
   readonly #declarations: readonly Declaration[];
-  readonly #codec: PayloadCodec | undefined;
+  readonly #format: PayloadFormat;
   readonly #byTask = new Map<string, Differences>();
 
-  constructor(declarations: readonly Declaration[], codec: PayloadCodec | undefined) {
+  constructor(declarations: readonly Declaration[], format: PayloadFormat) {
     this.#declarations = declarations;
-    this.#codec = codec;
+    this.#format = format;
   }
 
   told({ task, hash, schema, signalSchemas }: taskd.KeptSchemas): void {
@@ -74,7 +74,9 @@ export class KeptFields {
     const bytes = typeof payload === 'string' ? Buffer.from(payload) : payload;
     try {
       // The schemas describe the JSON, and not the restored types.
-      const value = this.#codec ? decodePayload(bytes, '', this.#codec) : parsePayload(payloadText(bytes), '');
+      const value = isJson(this.#format)
+        ? parsePayload(payloadText(bytes), '')
+        : decodePayload(bytes, '', this.#format);
       return droppedField(value, ...pair);
     } catch {
       // The processor reports a value that can't be decoded.

@@ -2,7 +2,7 @@ import { digestTextLength } from '../../base/digest.js';
 import { errorLine } from '../../base/error-text.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
-import { describeThrown, isRetryError, meansThrow, throttledIn } from '../../base/thrown.js';
+import { describeThrown, errorsIn, isRetryError, meansThrow, retryErrorIn, throttledIn } from '../../base/thrown.js';
 import { aheadMsMax, retryDelayMsMax } from '../../model/job-definition.js';
 import { encodePayload, type PayloadFormat, resultsName, ways } from '../../model/payload.js';
 import { type Classes, noClasses } from '../../model/values/classes.js';
@@ -196,7 +196,7 @@ function reportOf(thrown: unknown, stopCause: StopCause | undefined, classes: Cl
 function failedReport(thrown: unknown, classes: Classes): Report {
   if (thrown instanceof ReportedFailure) return thrown.report;
   const error = describeThrown(thrown, errorTextMax);
-  const errorCopy = copyOfThrown(thrown, classes, 'caller');
+  const errorCopy = copyOfThrown(thrown, classes, 'store');
   const outcome = taskd.Outcome.OUTCOME_FAILED;
   const throttled = throttledIn(thrown) as Throttled | undefined;
   if (throttled !== undefined) {
@@ -204,8 +204,10 @@ function failedReport(thrown: unknown, classes: Classes): Report {
     if (problem === '') return throttleReport(error, throttled.delayMs, throttled.budget);
     return { outcome, error: `${problem}\n${error}`.slice(0, errorTextMax) };
   }
-  if (isRetryError(thrown, 'RetryAfter')) {
-    const { delayMs } = thrown as { delayMs?: unknown };
+  const nonRetryable = isRetryError(thrown, 'NonRetryable') || errorsIn(thrown).some(isInvalid);
+  const retryAfter = nonRetryable ? undefined : retryErrorIn(thrown, 'RetryAfter');
+  if (retryAfter !== undefined) {
+    const { delayMs } = retryAfter as { delayMs?: unknown };
     if (Number.isNaN(delayMs)) return { outcome, error, errorCopy };
     if (typeof delayMs === 'number' && delayMs <= aheadMsMax) {
       return { outcome, error, errorCopy, retryAfterMs: Math.max(0, Math.round(delayMs)) };
@@ -217,10 +219,12 @@ function failedReport(thrown: unknown, classes: Classes): Report {
     outcome,
     error,
     errorCopy,
-    nonRetryable: isRetryError(thrown, 'NonRetryable') || isTaskdError(thrown, ErrorCode.INVALID),
+    nonRetryable,
     ...(refusals.has(thrown as object) && { refusesArguments: true }),
   };
 }
+
+const isInvalid = (error: unknown): boolean => isTaskdError(error, ErrorCode.INVALID);
 
 function throttledProblem({ delayMs, budget }: Throttled): string {
   if (budget !== undefined && (typeof budget !== 'string' || budget === '')) {

@@ -2,7 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { withCompleted } from '../../model/completed-payload.js';
 import { type DeclaredTask, partsOf } from '../../model/declared-task.js';
-import { encodePayload, type PayloadFormat } from '../../model/payload.js';
+import { encodePayload, forSchema, jsonNote, type PayloadFormat } from '../../model/payload.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 
 /** What a processor returns to restart its run. */
@@ -21,11 +21,13 @@ export const returnRestart = 'write return restart(args) in the processor';
 export function restartWith(
   args: unknown,
   task: DeclaredTask | undefined,
-  format: PayloadFormat,
+  own: PayloadFormat,
 ): Restart | Promise<Restart> {
   const what = 'the arguments of restart';
   const schema = task && (partsOf(task).processor['schema'] as StandardSchema | undefined);
+  const format = schema === undefined ? own : forSchema(own);
   const bytes = encodePayload(args, what, format);
   if (schema === undefined) return new Restart(bytes);
-  return withCompleted({ schema, bytes, format, what }, (_, stored) => new Restart(stored), invalid);
+  const refusal = (problem: string): Error => invalid(problem + jsonNote(args, own));
+  return withCompleted({ schema, bytes, format, what }, (_, stored) => new Restart(stored), refusal);
 }

@@ -4,8 +4,10 @@
  * Values wait `sendMs` for others, and those of all runs are sent together. A lease has one request at a time. It keeps
  * its values until they are confirmed, and sends them again after any failure that passes, also on a new session.
  */
+
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { thrownMessage } from '../../base/thrown.js';
+import { isJson } from '../../model/payload.js';
 import { type OutputValue, outputBytes, outputPartBytes, outputRunBytesMax } from '../../model/run-output.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import { storeOutput } from '../../net/wire/methods.js';
@@ -160,7 +162,7 @@ export class SessionOutput implements OutputHost<Attempt> {
   async #send(request: ReadonlyMap<LeaseOutput, OutputValue[]>): Promise<void> {
     const sent = [...request.keys()];
     const leases = [...request].map(([{ attempt, from }, values]) => {
-      return { run: attempt.run, token: attempt.token, from, values, hasCodec: attempt.stepHost!.codec !== undefined };
+      return { run: attempt.run, token: attempt.token, from, values, hasCodec: !isJson(attempt.stepHost!.format) };
     });
     for (const lease of sent) lease.isSending = true;
     const outcome = await this.#session()

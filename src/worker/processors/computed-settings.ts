@@ -1,9 +1,9 @@
 /** Calls the functions with which a task computes the keys, the labels and the budgets of a run that lacks them. */
 
 import type { Logger } from '../../base/logger.js';
-import { type DeclaredTask, formatOf, partsOf } from '../../model/declared-task.js';
+import { type DeclaredTask, formatOfArguments, partsOf } from '../../model/declared-task.js';
 import { computables, failureWarning } from '../../model/lack-labels.js';
-import { argumentBytes, type PayloadCodec } from '../../model/payload.js';
+import { argumentBytes, type PayloadFormat } from '../../model/payload.js';
 import { arrivalOf, withParsed } from '../../model/schema-check.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -19,7 +19,7 @@ export function preparingWith(
   clock: Clock,
   logger: Logger,
   tasks: readonly DeclaredTask[],
-  codec: PayloadCodec | undefined,
+  format: PayloadFormat,
 ): Prepare {
   const byName = new Map(tasks.map((task) => [task.name, task]));
   return ({ processor: name, arguments: bytes, settings }, signal) => {
@@ -28,8 +28,8 @@ export function preparingWith(
     const compute = (args: unknown): Prepared => computedBy(task, args, settings, logger);
     try {
       const { schema, bytes: takesBytes } = partsOf(task).processor;
-      if (takesBytes === true) return compute(argumentBytes(bytes, codec));
-      const arrival = arrivalOf(bytes, 'the arguments', formatOf(task, codec));
+      if (takesBytes === true) return compute(argumentBytes(bytes, format));
+      const arrival = arrivalOf(bytes, 'the arguments', formatOfArguments(task, format));
       if (schema === undefined) return compute(arrival.value);
       const prepared = withParsed(schema as StandardSchema, arrival, compute, mismatch);
       return 'then' in prepared ? inTime(clock, prepared, signal) : prepared;

@@ -1,7 +1,7 @@
 /** Turns a task's code into the `Processor` that an attempt calls in the current thread. */
 import { partsOf } from '../../model/declared-task.js';
 import { argumentBytes, checkCodecKeeps, decodePayload, type PayloadCodec } from '../../model/payload.js';
-import type { Classes } from '../../model/values/classes.js';
+import { type Classes, noClasses } from '../../model/values/classes.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import { batched } from './batch-call.js';
 import { around, type Middleware } from './middleware.js';
@@ -13,6 +13,7 @@ import type { TaskCode } from './task-code.js';
 /** The worker's options that apply to each of its processors. */
 export interface SharedOptions extends StepDefaults {
   readonly codec?: PayloadCodec | undefined;
+  readonly classes?: Classes | undefined;
   readonly middleware?: readonly Middleware[] | undefined;
 }
 
@@ -23,9 +24,15 @@ export function inlineProcessor(name: string, code: TaskCode, shared: SharedOpti
   const run = withSchemas(code, single);
   const defaults = code.batch ? {} : stepDefaultsOf(shared, code);
   const processor = withStepDefaults(defaults, around(middleware, code.bytes ? { bytes: true, run } : run));
-  const classes = code.task && partsOf(code.task).classes;
-  if (codec && classes) checkCodecKeeps(codec, classes, name);
-  return decodingWith(codec, classes, processor);
+  return decodingWith(codec, classesOf(name, code, shared), processor);
+}
+
+/** Those of the task and of its worker. Throws INVALID if the codec loses one. */
+export function classesOf(name: string, { task }: TaskCode, { codec, classes }: SharedOptions): Classes | undefined {
+  const own = task && partsOf(task).classes;
+  if (own === undefined) return classes;
+  if (codec) checkCodecKeeps(codec, own, `task "${name}"`);
+  return noClasses.with(own).with(classes);
 }
 
 function withSchemas({ schema, signals, task }: TaskCode, run: JsonProcessor): JsonProcessor {

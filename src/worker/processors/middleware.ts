@@ -1,7 +1,7 @@
 /** Calls a worker's middleware around its processors. Without middleware, processors are not wrapped. */
 import { invalid } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
-import { type PayloadCodec, resultValue } from '../../model/payload.js';
+import { type PayloadFormat, resultValue } from '../../model/payload.js';
 import { asEncoded } from '../../model/values/encoded.js';
 import { AttemptContext } from '../attempts/attempt.js';
 import { ReportedFailure, resultReport } from '../attempts/report.js';
@@ -55,11 +55,11 @@ export function around(middleware: readonly Middleware[], processor: Processor):
 /** Wraps an inline processor from a file, which decodes its own arguments. @internal */
 export function aroundFile(
   middleware: readonly Middleware[],
-  codec: PayloadCodec | undefined,
+  format: PayloadFormat,
   run: (bytes: Uint8Array, context: TaskContext) => unknown,
 ): typeof run {
   if (middleware.length === 0) return run;
-  return (bytes, context) => callChain(middleware, resultValue(bytes, codec), context, () => run(bytes, context));
+  return (bytes, context) => callChain(middleware, resultValue(bytes, format), context, () => run(bytes, context));
 }
 
 /** Wraps a processor in a thread or process, whose result arrives encoded. @internal */

@@ -4,9 +4,10 @@
  */
 import { type Change, snapshotOf } from '../../base/value-changes.js';
 import { addedFields, type Field, isAddition, type Sending, withFields } from '../../model/completed-payload.js';
-import { decodePayload, encodePayload, plainDecoder } from '../../model/payload.js';
+import { decodePayload, encodePayload, forSchema, plainDecoder } from '../../model/payload.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import { defaultsBytesMax } from '../../model/steps.js';
+import { splitPayload } from '../../model/values/trailer.js';
 import type { Attempt } from '../attempts/attempt.js';
 import { refusalOfArguments } from '../attempts/report.js';
 import { withReparsed } from '../steps/reparse.js';
@@ -24,15 +25,18 @@ export function withParsedArguments(
   args: unknown,
   run: (parsed: unknown) => unknown,
 ): unknown {
-  const { journalStart: start, format } = attempt;
+  const [start, format] = [attempt.journalStart, forSchema(attempt.format)];
   const kept = start?.defaults && keptDefaults(attempt, start.defaults);
+  const typed = attempt.typedArguments;
+  // `args` may have stand-ins for the classes that only the sender lists.
+  const bytes = kept?.bytes ?? (typed && splitPayload(typed).types.includes('"fromJSON"') ? typed : undefined);
   let hasAdded = false;
   const use = (parsed: unknown): unknown => (hasAdded ? keepingDefaults(attempt, () => run(parsed)) : run(parsed));
-  return withReparsed(attempt, schema, kept ? decodePayload(kept.bytes, what, format) : args, use, {
+  return withReparsed(attempt, schema, bytes ? decodePayload(bytes, what, format) : args, use, {
     what,
     plain: () => {
-      const bytes = kept?.bytes ?? attempt.typedArguments;
-      return bytes && plainDecoder(bytes, what, format);
+      const stored = kept?.bytes ?? typed;
+      return stored && plainDecoder(stored, what, format);
     },
     wasAccepted: start?.hasAcceptedArguments === true,
     accept: () => (attempt.acceptsArguments = true),
@@ -52,7 +56,7 @@ interface Kept {
 
 function argumentsWith({ storedArguments, format }: Attempt, fields: readonly Field[]): Kept {
   const bytes = typeof storedArguments === 'string' ? Buffer.from(storedArguments) : storedArguments;
-  return { fields, bytes: withFields({ bytes, what, format }, fields) };
+  return { fields, bytes: withFields({ bytes, what, format: forSchema(format) }, fields) };
 }
 
 function keptDefaults(attempt: Attempt, defaults: Uint8Array): Kept | undefined {
@@ -72,7 +76,7 @@ function offerDefaults(
   changes: readonly Change[],
   parsed: unknown,
 ): () => Promise<unknown> {
-  const { format } = attempt;
+  const format = forSchema(attempt.format);
   // The processor may change its arguments.
   const output = snapshotOf(parsed);
   const added = changes.filter(isAddition).map((each) => ({ ...each, after: snapshotOf(each.after) }));

@@ -7,8 +7,8 @@ import { isStandardSchema } from '../../model/schema-check.js';
 import { programFile } from '../../runtime/node/program-file.js';
 import { errorOf } from '../attempts/error-copy.js';
 import { LoadFailure } from '../attempts/report.js';
-import { inlineProcessor } from './inline-processor.js';
-import { aroundFile, type Middleware } from './middleware.js';
+import { inlineProcessor, type SharedOptions } from './inline-processor.js';
+import { aroundFile } from './middleware.js';
 import type { Processor } from './processor.js';
 import { codeOf, isManaged } from './task-code.js';
 
@@ -30,7 +30,11 @@ export function processorUrl(name: string, file: string | URL): string {
  * Imports the processor from `url`. Uses an exported task with this `name`, the export called `name`, or else the default
  * export.
  */
-export async function loadProcessor(url: string, name: string, codec?: PayloadCodec): Promise<Processor> {
+export async function loadProcessor(
+  url: string,
+  name: string,
+  shared: Pick<SharedOptions, 'codec' | 'classes'> = {},
+): Promise<Processor> {
   const exported = (await importFile(url)) as Record<string, unknown>;
   const byDefault = exported['default'] as Record<string, unknown> | undefined;
   // For a CommonJS file, `default` is the whole `module.exports`. If TypeScript compiled that file, the value of its
@@ -48,7 +52,7 @@ export async function loadProcessor(url: string, name: string, codec?: PayloadCo
     throw new Error(`${url} has no export named "${name}" and no default export: export the processor`);
   const code = codeOf(name, found);
   if (code.run !== undefined && code.batch === undefined && !isManaged(found))
-    return inlineProcessor(name, code, { codec });
+    return inlineProcessor(name, code, shared);
   const problem = `processor "${name}" has batch, process or file, which a processor file can't export`;
   throw invalid(`${problem}: export a function, or pass the object in the worker's 'processors' option`);
 }
@@ -81,8 +85,7 @@ function named(holder: Record<string, unknown> | undefined, name: string): unkno
 export function importingProcessor(
   name: string,
   file: string | URL,
-  codec?: PayloadCodec,
-  middleware: readonly Middleware[] = [],
+  { codec, classes, middleware = [] }: SharedOptions = {},
 ): Processor {
   const url = processorUrl(name, file);
   let loading: Promise<Processor> | undefined;
@@ -90,9 +93,9 @@ export function importingProcessor(
   let failures = 0;
   return {
     bytes: true,
-    run: aroundFile(middleware, codec, async (bytes, context) => {
+    run: aroundFile(middleware, codec ?? classes, async (bytes, context) => {
       // Node.js caches a failed import by its URL, so each new try uses another URL.
-      loading ??= loadProcessor(failures === 0 ? url : `${url}?try=${failures}`, name, codec).catch(
+      loading ??= loadProcessor(failures === 0 ? url : `${url}?try=${failures}`, name, { codec, classes }).catch(
         (error: unknown) => {
           failures++;
           loading = undefined;

@@ -6,6 +6,7 @@
 import { AwaitedRuns, attributeWaits, awaitedBy, awaitedFields } from '../../model/awaited-runs.js';
 import type { PayloadCodec } from '../../model/payload.js';
 import { endlessWaits, timedWaits } from '../../model/result-waits.js';
+import { ThrownClasses } from '../../model/thrown-classes.js';
 import { noClasses } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
@@ -24,6 +25,7 @@ import { RemoteOutput } from './host-output.js';
 import { loadCodec, loadProcessor } from './processor-file.js';
 import type { HostAwaits, HostLines, HostMessage, HostReport, HostRun, HostWentOn } from './processor-pool.js';
 
+const thrownClasses = new ThrownClasses();
 const [url = '', name = '', codecUrl = ''] = sideArguments();
 let present: Attempt | undefined;
 /** The link to the journal of `present`, once it has used a step. */
@@ -108,7 +110,7 @@ async function run({
   let attempt: Attempt | undefined;
   try {
     const codec = codecUrl === '' ? undefined : await loadCodec(codecUrl);
-    const processor = await loadProcessor(url, name, codec);
+    const processor = await loadProcessor(url, name, { codec });
     folder ??= workingFolder();
     const [shard = 0, run = 0] = context.runId.split(':').map(Number);
     const { leaseToken: token, attempt: number, attemptsMax, job, dueMs, createdMs, app, traceparent } = context;
@@ -175,7 +177,7 @@ function execute(attempt: Attempt, span: string, codec: PayloadCodec | undefined
     // This message must follow the report of the suspension.
     const wentOn = ({ token: leaseToken }: Attempt, busyMs: number, warning?: string): void =>
       clock.defer(() => answer({ kind: 'taskd went on', leaseToken, busyMs, warning } satisfies HostWentOn));
-    attempt.stepHost = { clock, codec, linkOf, wentOn };
+    attempt.stepHost = { clock, format: codec, thrownClasses, linkOf, wentOn };
     callHandler(attempt, {
       call: () => attempt.execute(span).then((value) => attempt.reportOf(value)),
       returned: (_, report) => resolve(report as Report),

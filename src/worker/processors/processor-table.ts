@@ -7,7 +7,6 @@ import { type InMs, inMs } from '../../base/time-options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { type DeclaredTask, isTask, partsOf } from '../../model/declared-task.js';
 import { checkName, type Work } from '../../model/job-definition.js';
-import { checkCodecKeeps } from '../../model/payload.js';
 import { declarationOf } from '../../model/task-declaration.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -15,7 +14,7 @@ import type { Prepare } from '../preparer.js';
 import { Slots } from '../slots.js';
 import { taskNames } from '../task.js';
 import { preparingWith } from './computed-settings.js';
-import { inlineProcessor, type SharedOptions } from './inline-processor.js';
+import { classesOf, inlineProcessor, type SharedOptions } from './inline-processor.js';
 import type { Lifecycle } from './managed-processors.js';
 import type { Processor, TaskContext } from './processor.js';
 import { importingProcessor } from './processor-file.js';
@@ -67,7 +66,7 @@ export class ProcessorTable {
       const problem = batchProblem(task);
       if (problem !== '') logger.warn({ processor: task.name }, problem);
     }
-    this.prepare = preparingWith(clock, logger, tasks, shared.codec);
+    this.prepare = preparingWith(clock, logger, tasks, shared.codec ?? shared.classes);
     const { size } = this.processors;
     if (size > 0 && size <= processorsMax) return;
     const note = size === 0 ? '; only own properties count, not the methods of a class' : '';
@@ -90,13 +89,12 @@ export class ProcessorTable {
     const { run, file, runIn = 'inline', slots } = code;
     const defaults = stepDefaultsOf(this.#shared, code);
     if (runIn !== 'inline') {
-      const classes = code.task && partsOf(code.task).classes;
-      if (codec && classes) checkCodecKeeps(codec, classes, name);
+      const classes = classesOf(name, code, this.#shared);
       return new ProcessorPool(this.#clock, name, { ...code, ...defaults, file: file! }, codec, middleware, classes);
     }
     const processor =
       run === undefined
-        ? withStepDefaults(defaults, importingProcessor(name, file!, codec, middleware))
+        ? withStepDefaults(defaults, importingProcessor(name, file!, this.#shared))
         : inlineProcessor(name, code, this.#shared);
     return slots === undefined ? processor : limited(processor, slots);
   }

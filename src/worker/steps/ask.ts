@@ -9,6 +9,7 @@ import type { StepDefaults, StepFunction } from '../processors/processor.js';
 import type { Acceptance } from './acceptance.js';
 import type { ExecutionCore } from './core/execution-core.js';
 import type { Slot, SlotKind } from './core/slot.js';
+import type { ErrorClasses } from './error-classes.js';
 import type { JournalLink, JournalStart, LeftOff, SignalsRead, Step, StepHost, Uses } from './journal-link.js';
 import type { StepTry } from './output-origin.js';
 import type { ParsingAttempt } from './reparse.js';
@@ -162,6 +163,7 @@ export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock'> {
   /** Undefined if the run isn't traced. */
   readonly spans: StepSpans | undefined;
   readonly unsettled: Set<Ask>;
+  readonly errorClasses: ErrorClasses;
   /** Why the execution can't go on. The attempt fails with it. */
   broken: Error | undefined;
   /** A branch has failed with this error, and no code awaits that branch. */

@@ -13,10 +13,9 @@ import {
 import { addressOf } from '../../model/event-order.js';
 import { checkNoRival, checkUnusedName } from '../../model/flow-rules.js';
 import type { Submission } from '../../model/job-definition.js';
-import { decodePayload, isJson, type PayloadFormat, resultValue } from '../../model/payload.js';
+import { decodePayload, type PayloadFormat, resultValue, withClasses } from '../../model/payload.js';
 import { patchName, replyName, restartName, statusName, timeName, undoName } from '../../model/step-keys.js';
 import { signalSchema } from '../../model/task-signals.js';
-import { noClasses } from '../../model/values/classes.js';
 import { hasTimeLimit, needsTimeLimit } from '../../model/widening.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { inPresentContext } from '../../runtime/node/scope.js';
@@ -31,7 +30,7 @@ import type { LeftOff, Step } from './journal-link.js';
 import { type BadSignal, messageOf } from './messages.js';
 import { RestartChildren } from './restart-children.js';
 import type { ChildRun, StepOptions, TaskCallOptions, UndoOptions, WaitOptions } from './step-context.js';
-import { errorOfOutcome, rejectionStep } from './step-errors.js';
+import { rejectionStep } from './step-errors.js';
 import { StepPromise } from './step-promise.js';
 import {
   callStep,
@@ -275,10 +274,7 @@ export class Asks implements AskOwner {
       } else {
         // The step has probably failed because of the stop. That isn't stored, so no other execution has to agree.
         const isStop = slot.unstoredEnd !== undefined && this.#shared.core.isStopped;
-        const { classes } = this.#shared.attempt;
-        const error = isStop
-          ? this.#tries.abortReason
-          : errorOfOutcome(slot, outcome, ask.classes?.with(classes) ?? classes);
+        const error = isStop ? this.#tries.abortReason : this.#shared.errorClasses.errorOf(slot, outcome);
         this.classifier.handed(error, slot, ask.thrown);
         insteadOfCrash(error!, () => this.#shared.fail(error!));
         // `restart` throws a child's failure that no code handles.
@@ -376,16 +372,16 @@ export class Asks implements AskOwner {
   /** The schema is checked only when the call begins, so that a stored call doesn't depend on it. */
   #prepareTaskCall(ask: Ask, task: DeclaredTask, args: unknown, options?: TaskCallOptions): void {
     const { attempt, clock, core, plan, spans } = this.#shared;
-    const { codec } = attempt.stepHost!;
+    const { format } = attempt.stepHost!;
     ask.classes = partsOf(task).classes;
     checkSubmitOptions(options, `call "${ask.name}"`, taskCallNames);
     this.#declareUndo(ask, options);
     checkKeep(ask.name, options);
     const given = { ...options, ...(task.app !== attempt.app && { app: task.app }) };
-    const bytes = encodeArguments(task, args, codec);
+    const bytes = encodeArguments(task, args, format);
     const parent = spans?.active;
     const open = (child: Submission): void => {
-      const step = callStep(ask.name, taskChild(ask.name, child), undefined, clock, codec);
+      const step = callStep(ask.name, taskChild(ask.name, child), undefined, clock, format);
       core.store(ask.slot!, this.#opening(ask, step, parent, given.traceparent));
       plan();
     };
@@ -393,7 +389,7 @@ export class Asks implements AskOwner {
     ask.isCancellable = given.cancellable !== false;
     ask.begin = inPresentContext(() => {
       try {
-        const child = submissionOf(task, bytes, given, codec);
+        const child = submissionOf(task, bytes, given, format);
         if (child instanceof Promise) {
           const { isStopped } = core;
           const isTooLate = (): boolean => core.isStopped && !isStopped && ask.isCancellable;
@@ -517,7 +513,7 @@ export function valueOfOutcome({ kind, name, ask }: Slot<Ask>, outcome: Step, fo
   if (outcome.kind === StepKind.STEP_KIND_DUE) return undefined;
   const bytes = outcome.value ?? new Uint8Array(0);
   if (kind === 'call') {
-    const ofChild = isJson(format) && ask?.classes ? ask.classes.with(format ?? noClasses) : format;
+    const ofChild = withClasses(format, ask?.classes);
     return resultValue(bytes, ofChild, `the results of call "${name}"`);
   }
   return outcome.isBytes ? Buffer.from(bytes) : decodePayload(bytes, resultsOf(name), format);

@@ -1,6 +1,6 @@
 /** Decides what the error of a processor with steps means for its run: another attempt, a dead letter, or its cancel. */
 import { withoutStack } from '../../base/error-text.js';
-import { failedInStep } from '../../base/thrown.js';
+import { errorsIn, failedInStep } from '../../base/thrown.js';
 import { toRedo } from '../../model/journal/redo.js';
 import type { Classes } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -46,7 +46,7 @@ export class ErrorClassifier<A extends Manner> {
     const failure = parts.find((each) => this.#isStored(each));
     const slot = this.#handed.get(failure);
     // `Promise.any` and some libraries collect the errors of all branches.
-    const members: unknown[] = thrown instanceof AggregateError ? [thrown.errors].flat() : [thrown];
+    const members: unknown[] = thrown instanceof AggregateError ? [thrown.errors].flat() : errorsIn(thrown);
     if (slot?.end === 'cancelled' && members.every((each) => this.#handed.get(each)?.end === 'cancelled'))
       return cancelled(failure as AttemptStopped);
     if (slot !== undefined && this.#isMadeGood(slot)) return cancelled(new AttemptStopped('cancelled'));
@@ -128,13 +128,13 @@ function withAdvice(error: string, advice: string): string {
   return `${text.slice(0, length)}\n${advice}${text.slice(length)}`;
 }
 
-/** A thrown value, its causes, and the members of an `AggregateError`. Never throws. */
-function partsOf(thrown: unknown): unknown[] {
+/** A thrown value, its causes, and the members of an `AggregateError` or a `SuppressedError`. Never throws. */
+export function partsOf(thrown: unknown): unknown[] {
   const parts = new Set([thrown]);
   try {
     for (const each of parts) {
       const { cause, errors } = (each ?? {}) as Partial<AggregateError>;
-      for (const part of [cause, ...(Array.isArray(errors) ? errors : [])]) {
+      for (const part of [...errorsIn(each), cause, ...(Array.isArray(errors) ? errors : [])]) {
         if (part != null && parts.size < partsMax) parts.add(part);
       }
     }

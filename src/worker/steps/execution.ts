@@ -27,6 +27,7 @@ import { Asks, stopFor } from './asks.js';
 import { ExecutionCore, type Hand, type Load } from './core/execution-core.js';
 import { mayLinger } from './core/execution-state.js';
 import type { Slot } from './core/slot.js';
+import { ErrorClasses } from './error-classes.js';
 import { cancelled } from './error-classifier.js';
 import type { Refusal, StoreAnswer, ValuePlace } from './journal-link.js';
 import { patienceMs, Stalls } from './stalls.js';
@@ -99,6 +100,7 @@ export class Execution {
       spans,
       broken: undefined,
       unsettled: new Set(),
+      errorClasses: new ErrorClasses(attempt, core),
       fail: (error) => (this.isSuspended ? this.suspension.failed(error) : this.#break(error)),
       plan: () => this.#plan(),
     };
@@ -128,6 +130,12 @@ export class Execution {
   /** Set while the execution holds back something new, because its code has not come to a stored step. */
   get mismatch(): PastCheck['mismatch'] | undefined {
     return this.#core.mismatch;
+  }
+
+  /** True if the code may throw this only because a stored error has come without its class. */
+  mayThrowForLackedClass(thrown: unknown): boolean {
+    const { attempt, errorClasses } = this.#shared;
+    return errorClasses.mayExplain(thrown) && !attempt.flow.start.isCancelled && !this.#core.isStopped;
   }
 
   /** True if the code has asked for all that it must. */

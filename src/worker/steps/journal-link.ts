@@ -5,8 +5,9 @@
 import type { ErrorCode } from '../../base/errors.js';
 import type { JournalEntry, Step, ValuePlace } from '../../model/journal/entry.js';
 import type { CheckedPast } from '../../model/past-check.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import type { PayloadFormat } from '../../model/payload.js';
 import type { RunOrigin } from '../../model/step-keys.js';
+import type { ThrownClasses } from '../../model/thrown-classes.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 
@@ -171,7 +172,10 @@ export interface JournalLink {
 /** What executions need from the worker, thread, process or test in which they run. `A` is the attempt. */
 export interface StepHost<A> {
   readonly clock: Clock;
-  readonly codec: PayloadCodec | undefined;
+  /** That of the worker, without the classes of a task. */
+  readonly format: PayloadFormat;
+  /** Absent in a test, whose replays must show which classes another worker would lack. */
+  readonly thrownClasses?: ThrownClasses | undefined;
   /** Called at most once by an attempt, when its processor first uses a step, or is throttled. */
   linkOf(attempt: A): JournalLink;
   /** Wakes the run: see suspension.ts. `busyMs` is how long a branch has worked, or 0 if it has failed with the error `warning`. */

@@ -1,7 +1,7 @@
 /** Turns the signal that has closed a wait into the message that `waitFor` gives. */
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { waitMismatch } from '../../model/past-check.js';
-import { decodePayload, type PayloadFormat, plainDecoder, resultValue } from '../../model/payload.js';
+import { decodePayload, forSchema, type PayloadFormat, plainDecoder, resultValue } from '../../model/payload.js';
 import { signalSchema } from '../../model/task-signals.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
@@ -60,12 +60,13 @@ function parsed({ attempt }: Shared, ask: Ask, signal: Step, name: string): Sign
     return Object.defineProperties({ value }, others) as SignalMessage;
   };
   const what = `the contents of signal "${name}"`;
-  const value = decoded(signal, what, attempt.format);
   const schema = attempt.task && signalSchema(attempt.task, name);
+  const format = schema === undefined ? attempt.format : forSchema(attempt.format);
+  const value = decoded(signal, what, format);
   if (schema === undefined) return message(value);
   const refusal = (problem: string): Error => new Mismatched(problem);
   const accept = (): void => attempt.flow.acceptance.add({ waits: [ask.slot!.firstId] });
-  const plain = () => (signal.value ? plainDecoder(signal.value, what, attempt.format) : undefined);
+  const plain = () => (signal.value ? plainDecoder(signal.value, what, format) : undefined);
   const stored = { what, plain, wasAccepted: signal.isAccepted === true, accept, refusal };
   if (value !== undefined) return withReparsed(attempt, schema, value, message, stored);
   // A sender that leaves the value out, such as `taskctl`, also means null.

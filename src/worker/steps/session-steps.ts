@@ -10,9 +10,10 @@ import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { thrownMessage } from '../../base/thrown.js';
 import { storePayload } from '../../client/artifacts/payload-artifacts.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import type { PayloadFormat } from '../../model/payload.js';
 import { releaseFor } from '../../model/releases.js';
 import { rulesOfEntry } from '../../model/step-kinds.js';
+import type { ThrownClasses } from '../../model/thrown-classes.js';
 import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { readSteps, storeSteps } from '../../net/wire/methods.js';
@@ -124,7 +125,8 @@ interface Sending {
 
 export class SessionSteps implements StepHost<Attempt> {
   readonly clock: Clock;
-  readonly codec: PayloadCodec | undefined;
+  readonly format: PayloadFormat;
+  readonly thrownClasses: ThrownClasses | undefined;
   readonly #runtime: Runtime;
   readonly #core: LeaseCore<Attempt>;
   readonly #session: () => OwnerSession;
@@ -150,12 +152,13 @@ export class SessionSteps implements StepHost<Attempt> {
     core: LeaseCore<Attempt>,
     session: () => OwnerSession,
     payloads: PayloadStore,
-    codec: PayloadCodec | undefined,
+    { format, thrownClasses }: Partial<Pick<StepHost<Attempt>, 'format' | 'thrownClasses'>>,
     kept: KeptFields,
     events: StepEvents,
   ) {
     this.clock = runtime.clock;
-    this.codec = codec;
+    this.format = format;
+    this.thrownClasses = thrownClasses;
     this.#runtime = runtime;
     this.#core = core;
     this.#session = session;

@@ -3,7 +3,8 @@
 import { withoutStack } from '../../base/error-text.js';
 import { shareErrorClass } from '../../base/package-copies.js';
 import { describeThrown, failedInStep, framesOf } from '../../base/thrown.js';
-import { copiedError, type ErrorCopy } from '../../model/copied-error.js';
+import { copiedError, type ErrorCopy, type FindClass } from '../../model/copied-error.js';
+import type { ThrownClasses } from '../../model/thrown-classes.js';
 import type { Classes } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { neverUnhandled } from '../../runtime/node/unhandled.js';
@@ -20,7 +21,8 @@ export class StepFailed extends Error {
   override readonly name = 'StepFailed';
   /**
    * A copy of the error of the step or the child, with its name, message, stack, code, status, fields and causes. It has
-   * its class if that is built in, taskd's own, or among the `classes` of the task or of the called task. If the child did
+   * its class if that is built in, taskd's own, among the `classes` of the task or of the called task, or if a step has
+   * thrown one like it in this worker. If the child did
    * not catch a `StepFailed` of its own, this is a copy of that one. Above 8,192 characters of JSON, the largest fields are
    * shortened or left out. Fields with names like `password` or `apiKey` become "[redacted]". Of a request, only the method
    * and the URL without its query remain; of headers, only the content type, location, request id, rate limits and
@@ -64,8 +66,8 @@ export function rejectionStep(name: string, error: unknown, wait: number, classe
 }
 
 /** Returns the FAILURE that stands for a thrown value. @internal */
-export function failureStep(name: string, thrown: unknown, classes: Classes): Step {
-  const errorCopy = copyOfThrown(thrown, classes, 'journal');
+export function failureStep(name: string, thrown: unknown, classes: Classes, known?: ThrownClasses): Step {
+  const errorCopy = copyOfThrown(thrown, classes, 'store', known);
   return {
     kind: taskd.StepKind.STEP_KIND_FAILURE,
     name,
@@ -76,8 +78,8 @@ export function failureStep(name: string, thrown: unknown, classes: Classes): St
 }
 
 /** Returns the error that a FAILURE stands for. @internal */
-export function storedError({ error, errorName, errorCopy }: Step, classes: Classes): Error {
-  const copy = errorCopy ? copiedError(errorCopy, error ?? '', classes) : undefined;
+export function storedError({ error, errorName, errorCopy }: Step, classes: Classes, find?: FindClass): Error {
+  const copy = errorCopy ? copiedError(errorCopy, error ?? '', classes, find) : undefined;
   if (copy !== undefined) return copy;
   const text = withoutStack(error ?? '');
   const [, name = errorName || 'Error', message = text] = /^([A-Z][\w$]*): (.*)$/s.exec(text) ?? [];
@@ -85,10 +87,10 @@ export function storedError({ error, errorName, errorCopy }: Step, classes: Clas
 }
 
 /** Returns what the step or call in `slot` rejects with after this FAILURE. @internal */
-export function errorOfOutcome({ name, kind, stored }: Slot, failure: Step, classes: Classes): Error {
+export function errorOfOutcome({ name, kind, stored }: Slot, failure: Step, classes: Classes, find?: FindClass): Error {
   if (failure.isOwnCancel) return neverUnhandled(new StepCancelled(name));
   if (failure.isCancel && !failure.errorCopy) return new AttemptStopped('cancelled');
-  const error = storedError(failure, classes);
+  const error = storedError(failure, classes, find);
   if (failure.isCancel) return Object.assign(new AttemptStopped('cancelled'), { cause: error });
   if (failure.afterEntries != null) {
     if (kind === 'step') error.stack += `\n${failedInStep(error, name)}`;

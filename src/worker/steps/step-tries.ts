@@ -19,7 +19,7 @@ import type { Slot } from './core/slot.js';
 import type { Step } from './journal-link.js';
 import { OutputOrigin, type StepTry } from './output-origin.js';
 import type { StepInfo } from './step-context.js';
-import { failureStep, StepCancelled } from './step-errors.js';
+import { StepCancelled } from './step-errors.js';
 import type { StepWork } from './step-requests.js';
 import { StepTimeouts } from './step-timeouts.js';
 
@@ -201,7 +201,7 @@ export class StepTries {
       this.#core.store(slot, { ...ownCancel, name: slot.name, ...stored });
       return;
     }
-    const failure = { ...failureStep(slot.name, thrown, this.#shared.attempt.classes), ...stored };
+    const failure = { ...this.#shared.errorClasses.failureOf(slot, thrown), ...stored };
     // A failure that is stored only later must not count the late try again.
     const { isLate, ...fields } = stored;
     const unmark = (): void => {
@@ -267,7 +267,7 @@ export class StepTries {
   failUnstored(slot: Slot<Ask>, thrown: unknown, fields?: Step): void {
     slot.ask!.thrown = thrown;
     this.#core.failUnstored(slot, {
-      ...failureStep(slot.name, thrown, this.#shared.attempt.classes),
+      ...this.#shared.errorClasses.failureOf(slot, thrown),
       ranMs: 0,
       ...fields,
     });

@@ -5,7 +5,7 @@
 
 import { asBuffer } from '../../base/bytes.js';
 import { untypedCopy } from '../../model/copied-error.js';
-import { isPlainlyBytes } from '../../model/payload.js';
+import { isJson, isPlainlyBytes } from '../../model/payload.js';
 import { replayRulesLibraries } from '../../model/replay-rules.js';
 import { rulesOfEntry } from '../../model/step-kinds.js';
 import { areOfCodec, areOfCodedBytes, untypedTypes } from '../../model/values/detached.js';
@@ -69,6 +69,6 @@ export class TypedValues {
     const { body, types } = splitPayload(payload);
     if (types !== '') return areOfCodec(types) ? areOfCodedBytes(types) : types !== untypedTypes;
     if (this.#isProxy) return isArtifact || (isResult && isPlainlyBytes(body));
-    return this.#attempt.stepHost!.codec === undefined && mayHaveBigints(asBuffer(body).toString('latin1'));
+    return isJson(this.#attempt.stepHost!.format) && mayHaveBigints(asBuffer(body).toString('latin1'));
   }
 }

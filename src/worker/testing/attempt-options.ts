@@ -6,7 +6,8 @@ import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import type { Duration, InMs, Time } from '../../base/time-options.js';
 import type { BudgetOptions } from '../../model/budgets.js';
 import { checkedLabels } from '../../model/labels.js';
-import { checkCodecOption, type PayloadCodec } from '../../model/payload.js';
+import { formatIn, type PayloadCodec } from '../../model/payload.js';
+import type { ClassList } from '../../model/values/classes.js';
 import { checkMiddleware, type Middleware } from '../processors/middleware.js';
 import type { Related, StepDefaults, TaskContext } from '../processors/processor.js';
 import type { TestRun } from './test-run.js';
@@ -39,6 +40,8 @@ export interface AttemptOptions extends Omit<Related, 'fireMs'>, StepDefaults {
   readonly cancel?: AbortSignal;
   /** Encodes the arguments and the result. Default: JSON. */
   readonly codec?: PayloadCodec;
+  /** As in a worker. */
+  readonly classes?: ClassList;
   /** Called around the processor and its children, as in a worker. */
   readonly middleware?: readonly Middleware[];
   /** Gets the text of each call of `context.log`. */
@@ -102,6 +105,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
   finishWithinMs: true,
   cancel: true,
   codec: true,
+  classes: true,
   middleware: true,
   runId: true,
   onLog: true,
@@ -139,7 +143,7 @@ export function checkedAttemptOptions(given: AttemptOptions): CheckedOptions {
 }
 
 function checkValues(options: InMs<AttemptOptions>): void {
-  checkCodecOption(options.codec);
+  formatIn(options);
   checkMiddleware(options.middleware);
   checkStepOptions(options);
   checkInteger(options.finishWithinMs, 'finishWithinMs', 1, Number.MAX_SAFE_INTEGER);

@@ -1,10 +1,12 @@
 /** Tells before a deploy which unfinished runs the new code would not fit. model/past-check.ts has the rule. */
+
 import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { checkBoolean } from '../../base/option-values.js';
 import { checkOptions, shown } from '../../base/options.js';
 import type { TaskdClient } from '../../client/client.js';
 import { type DeclaredTask, isTask } from '../../model/declared-task.js';
+import { isJson } from '../../model/payload.js';
 import { NodeClock } from '../../runtime/node/node-clock.js';
 import { inlineProcessor } from '../processors/inline-processor.js';
 import { checkMiddleware, type Middleware } from '../processors/middleware.js';
@@ -28,6 +30,8 @@ export interface UnfitRun {
   readonly step: string;
   /** The stored step to which the code has not come. Empty with `error`. */
   readonly missing: string;
+  /** The class of a stored error that the code has got without it. If the code tests for it, add it to `classes`. */
+  readonly lackedClass?: string;
   /** The first line of what the code throws, where earlier code did not. */
   readonly error?: string;
 }
@@ -66,11 +70,14 @@ export async function checkOpenRuns(
   if (!Array.isArray(tasks) || tasks.length === 0 || !tasks.every(isTask))
     throw invalid(`tasks is ${shown(tasks)}: give the list of tasks that the new worker gets`);
   const middleware = [DryRun.middleware, ...checkMiddleware(options.middleware)];
-  const { codec } = client.runs;
+  const { format } = client.runs;
   const clock = new NodeClock();
   const report = { open: 0, checked: 0, unfit: [] as UnfitRun[] };
   for (const [task, code] of tasks.map((task) => [task, codeOf(task.name, task)] as const)) {
-    const processor = inlineProcessor(task.name, code, { codec, middleware });
+    const processor = inlineProcessor(task.name, code, {
+      ...(isJson(format) ? { classes: format } : { codec: format }),
+      middleware,
+    });
     const counts = new Map<string, number>();
     const isChosen = ({ sequence }: OpenRun): boolean => {
       if (sequence === null || options.all) return sequence !== null;
@@ -82,7 +89,7 @@ export async function checkOpenRuns(
       const copy = await RunCopy.of(client, id);
       if (copy === undefined) return;
       const { promise: waits, resolve } = Promise.withResolvers<void>();
-      const ended = new DryRun(copy, processor, { clock, codec }).end(resolve).then((end) => {
+      const ended = new DryRun(copy, processor, { clock, format }).end(resolve).then((end) => {
         if (end !== undefined) report.checked++;
         if (end?.mismatch !== undefined) report.unfit.push({ id, ...end.mismatch });
         else if (end?.error !== undefined) report.unfit.push({ id, step: '', missing: '', error: end.error });

@@ -35,12 +35,12 @@ export class DryRun {
 
   readonly #attempt: Attempt;
   readonly #copy: RunCopy;
-  readonly #host: Pick<StepHost<Attempt>, 'clock' | 'codec'>;
+  readonly #host: Pick<StepHost<Attempt>, 'clock' | 'format'>;
   readonly #timers: Timer[] = [];
   #finish: (end: End) => void = ignore;
   #onWait: () => void = ignore;
 
-  constructor(copy: RunCopy, processor: Processor, host: Pick<StepHost<Attempt>, 'clock' | 'codec'>) {
+  constructor(copy: RunCopy, processor: Processor, host: Pick<StepHost<Attempt>, 'clock' | 'format'>) {
     const attempt = (this.#attempt = copy.attempt(processor));
     this.#copy = copy;
     this.#host = host;

@@ -59,7 +59,7 @@ export function testRunOf(cluster: TestCluster, first: number): TestRun {
       checkOptions(options, 'run.replay', { fromStep: true, arguments: true });
       cluster.checkDriven('replay');
       const run = deadLetter();
-      const [bytes, argumentsArtifact] = shard.pack(startFields(options, runs.codec).arguments);
+      const [bytes, argumentsArtifact] = shard.pack(startFields(options, runs.format).arguments);
       const fromStep = options.fromStep === undefined ? null : firstEntryId(id(), shard.entries(run), options.fromStep);
       const replay = { run, fromStep, argumentsArtifact, arguments: argumentsArtifact ? new Uint8Array(0) : bytes };
       const offset = shard.command(RecordType.RUN_REPLAY, taskd.RunReplay.encode(replay).finish());

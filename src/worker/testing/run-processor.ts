@@ -9,7 +9,7 @@ import { inMs } from '../../base/time-options.js';
 import type { BatchSettings } from '../../model/batches.js';
 import { checkedUses } from '../../model/budgets.js';
 import { type DeclaredTask, submissionOf, type TaskArguments } from '../../model/declared-task.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import { formatIn, type PayloadCodec } from '../../model/payload.js';
 import type { ResultValue } from '../../model/tasks.js';
 import type {
   BatchProcessor,
@@ -104,7 +104,7 @@ export async function runProcessor(
 }
 
 async function itemOfTask(task: DeclaredTask, args: unknown, given: CheckedOptions): Promise<TestItem> {
-  const work = await submissionOf(task, args, { labels: given.labels }, given.codec);
+  const work = await submissionOf(task, args, { labels: given.labels }, formatIn(given));
   return itemOf(work, { app: task.app, processor: task.name, ...given });
 }
 

@@ -151,7 +151,7 @@ export class TestAttempt {
     attempt.outputHost = { linkOf: () => this.journal.outputLink(() => this.#isOpen) };
     const wake = (busyMs: number, error?: string): void => this.#parts.wake(lease, busyMs, error);
     attempt.stepHost = {
-      ...{ clock, codec: runs.codec, linkOf: () => this.#link() },
+      ...{ clock, format: runs.format, linkOf: () => this.#link() },
       ...{ wentOn: (_, busyMs, error) => wake(busyMs, error), wakerOf: () => wake },
     };
     const { flow } = attempt;

@@ -86,7 +86,7 @@ export class TestCluster implements AttemptParts {
     );
     this.#relay = new MemoryRelay(this.clock, this.shard, () => this.decide());
     this.runs = new TestRuns(this.shard, options, declarations);
-    this.#prepare = remote?.prepare ?? preparingWith(this.clock, silentLogger, declared, this.runs.codec);
+    this.#prepare = remote?.prepare ?? preparingWith(this.clock, silentLogger, declared, this.runs.format);
     this.signals = new TestSignals(this.shard, this.runs, this.clock, options.signals?.map(inMs) ?? []);
     const send = (_: unknown, requests: taskd.PaymentRequests.$Properties): void => this.#pay(requests);
     const session = { connection: { send }, location: { shard: this.runs.shardNumber }, logTarget: 'memory' };

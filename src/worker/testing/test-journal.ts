@@ -5,7 +5,7 @@
  * until `tell` is called, unless one of its own entries follows them. So each wait suspends the run, as it may in production.
  */
 import type { ErrorCode } from '../../base/errors.js';
-import { resultValue } from '../../model/payload.js';
+import { isJson, resultValue } from '../../model/payload.js';
 import type { OutputValue } from '../../model/run-output.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { DispatchEffect } from '../../roles/scheduler/core/owner/decisions/effects.js';
@@ -134,7 +134,7 @@ export class TestJournal {
   outputLink(isOpen: () => boolean): OutputLink {
     const { shard, runs } = this.#parts;
     const { outputs } = shard.core;
-    const lease = new taskd.LeaseOutput({ ...this.#lease, hasCodec: runs.codec !== undefined });
+    const lease = new taskd.LeaseOutput({ ...this.#lease, hasCodec: !isJson(runs.format) });
     const { onOutput, remote } = this.#tested.work.options;
     let refusal: Refusal | undefined;
     const add = (value: OutputValue): void => {

@@ -2,7 +2,7 @@
 import { budgetsMax, costMax } from '../../model/budget-rules.js';
 import { checkedBudgetPut } from '../../model/budgets.js';
 import { withCallerLabels } from '../../model/labels.js';
-import type { PayloadCodec } from '../../model/payload.js';
+import { formatIn, type PayloadFormat } from '../../model/payload.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { Bit, isOwn } from '../../model/setting-origins.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -34,7 +34,7 @@ export function withTestedSettings<W extends Pick<taskd.RunSubmit.$Properties, '
 }
 
 export class TestRuns implements TestBudgets {
-  readonly codec: PayloadCodec | undefined;
+  readonly format: PayloadFormat;
   /** False if the first failure ends a run. */
   readonly retries: boolean;
   readonly areListed: boolean;
@@ -50,11 +50,11 @@ export class TestRuns implements TestBudgets {
   readonly #budgets = new Set<string>();
 
   constructor(shard: MemoryShard, options: AttemptOptions, declarations: readonly taskd.TaskDeclaration.$Properties[]) {
-    const { codec, runId = '0:1', budgets } = options;
+    const { runId = '0:1', budgets } = options;
     this.#declarations = declarations;
     this.#shard = shard;
     this.#firstId = parseRunId(runId);
-    this.codec = codec;
+    this.format = formatIn(options);
     this.retries = hasRetries(options);
     this.areListed = budgets !== undefined;
     for (const [name, limits] of Object.entries(budgets ?? {})) this.#putBudget({ name, ...checkedBudgetPut(limits) });

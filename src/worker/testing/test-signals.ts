@@ -57,7 +57,7 @@ export class TestSignals {
 
   #numbered({ name, value, about }: TestSignal, idempotencyKey?: string): Numbered {
     const index = this.count++;
-    const sources = { clock: this.#clock, codec: this.#runs.codec };
+    const sources = { clock: this.#clock, format: this.#runs.format };
     return { index, fields: signalMessage(sources, '', name, value, { about, idempotencyKey }).fields };
   }
 

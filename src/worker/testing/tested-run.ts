@@ -4,9 +4,10 @@ import { invalid } from '../../base/errors.js';
 import { inMs } from '../../base/time-options.js';
 import { formatOf, isTask } from '../../model/declared-task.js';
 import { runSubmit, type Submission } from '../../model/job-definition.js';
-import { encodePayload, type PayloadFormat } from '../../model/payload.js';
+import { encodePayload, formatIn, type PayloadFormat } from '../../model/payload.js';
 import { attemptsDefault } from '../../model/retry-defaults.js';
 import { catalogue, periodMsMax } from '../../model/setting-catalogue.js';
+import { classesIn } from '../../model/values/classes.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Attempt } from '../attempts/attempt.js';
 import { type Report, throttleOf } from '../attempts/report.js';
@@ -39,7 +40,7 @@ export interface TestItem {
 export function itemOf(work: Submission, given: TestOptions): TestItem {
   const { key, labels, finishWithinMs, timeoutMs = 0, retry: { attemptsMax = attemptsDefault } = {} } = inMs(work);
   const options = { key, timeoutMs, finishWithinMs, attemptsMax, ...given, labels };
-  return { args: work.arguments, options, ofTask: runSubmit(0, work, undefined, given.codec) };
+  return { args: work.arguments, options, ofTask: runSubmit(0, work, undefined, formatIn(given)) };
 }
 
 export interface TestWork extends TestItem {
@@ -78,13 +79,14 @@ export class TestedRun {
   constructor(work: TestWork, key?: string) {
     this.work = work;
     const { processor: name = ownProcessor, remote } = work.options;
-    this.processor = remote?.processorOf(name) ?? inlineProcessor(name, work.code, work.options);
+    const shared = { ...work.options, classes: classesIn(work.options.classes) };
+    this.processor = remote?.processorOf(name) ?? inlineProcessor(name, work.code, shared);
     this.key = key;
   }
 
   /** Throws INVALID if `options.children` lacks the call's processor. A remote worker finds that out itself. */
   static childOf(caller: TestedRun, call: Step, timeoutMs: number): TestedRun {
-    const { children = {}, codec, middleware = [], app = 'test', remote } = caller.work.options;
+    const { children = {}, codec, classes, middleware = [], app = 'test', remote } = caller.work.options;
     const { processor: name } = call.child as taskd.RunSubmit;
     if (!Object.hasOwn(children, name) && remote === undefined) {
       throw invalid(`the processor calls "${name}": pass that processor or its result, as in children: { ${name}: … }`);
@@ -95,6 +97,7 @@ export class TestedRun {
     const options = {
       ...{ processor: name, app: call.app || app, children, middleware, timeoutMs, remote },
       ...(codec && { codec }),
+      ...(classes && { classes }),
       ...stepDefaultsOf(caller.work.options),
     };
     return new TestedRun({ code, args: undefined, options, batch: code.batch && { uses: [] } });
@@ -102,7 +105,7 @@ export class TestedRun {
 
   get format(): PayloadFormat {
     const { code, options } = this.work;
-    return code.task ? formatOf(code.task, options.codec) : options.codec;
+    return code.task ? formatOf(code.task, formatIn(options)) : formatIn(options);
   }
 
   get isChild(): boolean {

@@ -86,7 +86,7 @@ t.test('values from another realm, subclasses and odd dates keep their type', as
   });
   deepStrictEqual(read(asArguments([new (class extends Map<number, number> {})([[1, 2]]), Object('a')])), [
     new Map([[1, 2]]),
-    'a',
+    Object('a'),
   ]);
   t.ok(Number.isNaN(read(asArguments(new Date('soon'))).getTime()));
   const row = { dataValues: 'hidden', toJSON: () => ({ at: new Date(0) }) };
@@ -336,13 +336,8 @@ t.test('an entry gives fromJSON and toJSON for the class of a library', async (t
     },
   ]).with(listed);
   const payload = asArguments([new URLSearchParams('a=1'), new Cents(5)], entries);
-  t.strictSame(
-    [read(payload, entries).map(String), read(payload)],
-    [
-      ['a=1', '5'],
-      ['a=1', 5n],
-    ],
-  );
+  t.strictSame(read(payload, entries).map(String), ['a=1', '5']);
+  t.throws(() => read(payload).map(String), /instance of URLSearchParams: add \{ class: URLSearchParams, fromJSON/);
   for (const bad of [{ class: Cents, fromJSON: String }, { class: Cents, toJSON: String }, { fromJSON: String }])
     t.throws(() => new Classes([bad]), /classes/);
 });
@@ -367,7 +362,8 @@ t.test('only a reader that lists a class restores it', async (t) => {
   t.strictSame([got.order.constructor, got.order.total, got.price.toJSON()], [Order, 5, 5n]);
   t.throws(() => got.order.fee, /Rush/);
   const plain = read(payload, listed);
-  t.strictSame([plain.order.constructor, plain.price], [Object, 5n]);
+  t.equal(plain.order.constructor, Object);
+  t.throws(() => plain.price, /price in they has not arrived.*class: Money/);
   t.throws(() => plain.order.total, /add Bill to the classes/);
   for (const bad of [Order, [() => {}], [undefined], [class Order {}, Order]])
     t.throws(() => new Classes(bad), /^classes/);

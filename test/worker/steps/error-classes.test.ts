@@ -1,10 +1,19 @@
 /** What the code around a failed step or child sees: the error's class, fields and stack. */
+
 import { deserialize, serialize } from 'node:v8';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../src/client/client.js';
 import { noClasses } from '../../../src/model/values/classes.js';
+import { failureReport } from '../../../src/worker/attempts/report.js';
 import { failureStep, storedError } from '../../../src/worker/steps/step-errors.js';
 import { checkRetryRule, runProcessor } from '../../../src/worker/testing.js';
-import { AttemptStopped, type ClassList, NonRetryable, StepFailed, task } from '../../../src/worker/worker.js';
+import {
+  AttemptStopped,
+  type ClassList,
+  NonRetryable,
+  RetryAfter,
+  StepFailed,
+  task,
+} from '../../../src/worker/worker.js';
 import t from '../../support/tap.js';
 
 // biome-ignore lint/suspicious/noExplicitAny: the tests read whatever fields an error has
@@ -51,15 +60,19 @@ async function caught(thrown: unknown, classes: ClassList = []): Promise<Caught[
   return seen;
 }
 
-t.test('an error has its nearest listed class, with getters and methods', async (t) => {
-  for (const error of await caught(new CardDeclined('no funds'), [PaymentError, Order])) {
-    t.equal(Object.getPrototypeOf(error), PaymentError.prototype);
+t.test('an error has its own class where it was thrown, and in a replay its nearest listed one', async (t) => {
+  for (const [i, error] of (await caught(new CardDeclined('no funds'), [PaymentError, Order])).entries()) {
+    t.equal(error.constructor, i < 2 ? CardDeclined : PaymentError);
     t.strictSame([error.name, error.advice(), error.isLarge], ['CardDeclined', 'tell them: no funds', false]);
     t.strictSame(error.order, new Order());
   }
   for (const error of await caught(new CardDeclined(), { a: PaymentError, b: CardDeclined }))
     t.ok(error instanceof CardDeclined);
-  for (const error of await caught(new CardDeclined())) t.equal(Object.getPrototypeOf(error), Error.prototype);
+  const unlisted = await caught(new CardDeclined(), [Order]);
+  t.strictSame(
+    unlisted.map((error) => [error.constructor, error.isLarge]),
+    [CardDeclined, CardDeclined, Error, Error].map((each) => [each, false]),
+  );
 });
 
 t.test('another class with the name of a listed one is not taken for it', async (t) => {
@@ -70,11 +83,11 @@ t.test('another class with the name of a listed one is not taken for it', async 
 t.test("built-in errors and taskd's own need no entry, also as causes and members", async (t) => {
   const members = [new RangeError('r'), new DOMException('slow', 'TimeoutError'), new Gone('g'), new CardDeclined()];
   const cause = new TypeError('t', { cause: new TaskdError(ErrorCode.CONFLICT, 'taken') });
-  for (const error of await caught(new AggregateError(members, 'all', { cause }), [CardDeclined])) {
+  for (const [i, error] of (await caught(new AggregateError(members, 'all', { cause }), [CardDeclined])).entries()) {
     t.ok(error instanceof AggregateError && error.cause instanceof TypeError);
     t.ok(isTaskdError(error.cause.cause, ErrorCode.CONFLICT));
     const classes = error.errors.map((each: object) => each.constructor);
-    t.strictSame(classes, [RangeError, DOMException, NonRetryable, CardDeclined]);
+    t.strictSame(classes, [RangeError, DOMException, i < 2 ? Gone : NonRetryable, CardDeclined]);
     t.strictSame([error.errors[1].name, error.errors[1].code], ['TimeoutError', 23]);
   }
   for (const error of await caught(new Gone('g'), [Gone])) t.ok(error instanceof Gone);
@@ -116,16 +129,101 @@ t.test('the fields of an error keep their types, and lose their credentials', as
     url: new URL('https://me:hush@shop.test/'),
     settings: new Map([['password', 'hush']]),
     stderr: Buffer.from('postgres://me:hush@db.test'),
-    price: new (class {
-      toJSON = (): string => '4.50';
-    })(),
     byItem: new Map([[7, new RangeError('r')]]),
   };
   for (const error of await caught(Object.assign(new Error('no'), kept, given))) {
-    const { name: _, url, settings, stderr, price, byItem, ...others } = error;
+    const { name: _, url, settings, stderr, byItem, ...others } = error;
     t.strictSame(others, kept);
     t.strictSame([url.href, [...settings], stderr], ['https://shop.test/', [['password', '[redacted]']], '[redacted]']);
-    t.strictSame([price, byItem.get(7) instanceof RangeError], ['4.50', true]);
+    t.ok(byItem.get(7) instanceof RangeError);
+  }
+});
+
+t.test("a field that has only its JSON is lost, unless its class is listed, and Temporal's values stay", async (t) => {
+  class Price {
+    toJSON(): string {
+      return '4.50';
+    }
+  }
+  const thrown = Object.assign(new Error('no'), {
+    price: new Price(),
+    item: { price: new Price() },
+    day: (globalThis as Caught).Temporal.PlainDate.from('2030-01-05'),
+  });
+  for (const error of await caught(thrown)) {
+    for (const holder of [error, error.item]) t.throws(() => holder.price, /price in .* has not arrived.*class: Price/);
+    t.equal(JSON.stringify({ ...error }), '{"name":"Error","item":{"price":"4.50"},"day":"2030-01-05"}');
+    t.equal(error.day.dayOfWeek, 6);
+  }
+  for (const error of await caught(thrown, [{ class: Price, asJson: true }]))
+    t.strictSame([error.price, error.item], ['4.50', { price: '4.50' }]);
+});
+
+t.test('keys of Symbol.for and the values of getters stay in each execution', async (t) => {
+  const [own, inherited] = [Symbol.for('shop.error'), Symbol.for('shop.error.limit')];
+  class Limited extends Error {
+    readonly #seconds = 7;
+    get retryAfter(): number {
+      return this.#seconds;
+    }
+  }
+  Object.defineProperty(Limited.prototype, inherited, { get: () => true });
+  for (const error of await caught(new Error('outer', { cause: Object.assign(new Limited(), { [own]: true }) })))
+    t.strictSame([error.cause[own], error.cause[inherited], error.cause.retryAfter], [true, true, 7]);
+});
+
+t.test('a thrown instance that is no error has its class and its fields', async (t) => {
+  class Refusal {
+    readonly message = 'refused';
+    readonly reasons = ['stolen'];
+  }
+  const seen = await caught(new Refusal());
+  t.strictSame(
+    seen.map((error) => [error instanceof Refusal, error.message, error.reasons]),
+    [true, true, false, false].map((is) => [is, 'refused', ['stolen']]),
+  );
+});
+
+t.test('a replay in a test lacks the class, and its error says so', async (t) => {
+  const paying = (classes: ClassList, rethrows: boolean) =>
+    task({
+      ...{ app, name: 'pay', classes },
+      async run(_, { step, sleep }) {
+        const error = await step('charge', () => Promise.reject(new CardDeclined())).catch((error) => error);
+        if (!(error instanceof CardDeclined)) return rethrows ? Promise.reject(error) : step('ship', () => 'shipped');
+        await step('reject', () => {});
+        await sleep('rest', 3_600_000);
+        return 'rejected';
+      },
+    });
+  for (const rethrows of [false, true]) {
+    await t.rejects(runProcessor(paying([], rethrows)), /class CardDeclined this worker lacks.*"classes"/);
+    t.match(await runProcessor(paying([CardDeclined], rethrows)), { value: 'rejected' });
+  }
+});
+
+t.test('a SuppressedError shows both errors, and each may decide about a retry', async (t) => {
+  const failing = async (first: Error, second: Error): Promise<never> => {
+    await using _ = { [Symbol.asyncDispose]: () => Promise.reject(second) };
+    throw first;
+  };
+  const [down, closed] = [new Error('the database is down'), new TypeError('cannot roll back')];
+  const outcome: Caught = await failing(down, closed).catch(failureReport);
+  t.match(outcome.error, /^SuppressedError: Error: the database is down; then TypeError: cannot roll back\n/);
+  t.match(
+    outcome.error,
+    /\[error\]: TypeError: cannot roll back\n +at .*\[suppressed\]: Error: the database is down\n +at /s,
+  );
+  t.notOk(outcome.nonRetryable);
+  for (const errors of [
+    [new Gone('gone'), closed],
+    [new RetryAfter(5_000), new Gone('gone')],
+  ] as [Error, Error][])
+    t.match(await failing(...errors).catch(failureReport), { nonRetryable: true });
+  t.match(await failing(new RetryAfter(5_000), closed).catch(failureReport), { retryAfterMs: 5_000 });
+  for (const error of await caught(new SuppressedError(closed, down))) {
+    t.strictSame([error.constructor, error.error.constructor], [SuppressedError, TypeError]);
+    t.equal(error.suppressed.stack.split('\n')[1].trim(), down.stack!.split('\n')[1]!.trim());
   }
 });
 
@@ -143,7 +241,7 @@ t.test('a codec must restore the listed classes, except errors', async (t) => {
   const listing = (classes: ClassList) => task({ app, name: 'list', classes, run: () => {} });
   await t.rejects(
     async () => runProcessor(listing([Order]), undefined, { codec: lossy }),
-    /task "list" has Order in its classes, but the codec.*make the codec restore Order/,
+    /Order is in the classes of task "list", but the codec.*make the codec restore Order/,
   );
   t.equal((await runProcessor(listing([Order]), undefined, { codec: restoring })).outcome, 'succeeded');
   t.equal((await runProcessor(listing([CardDeclined]), undefined, { codec: lossy })).outcome, 'succeeded');

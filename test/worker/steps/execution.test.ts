@@ -336,12 +336,12 @@ t.test('a caught error is the same in each execution, and an uncaught one is the
   const seen: unknown[] = [];
   const flow: Flow = async ({ step, sleep }) => {
     const error = await step('a', () => Promise.reject(new Declined('no'))).catch((error: Error) => error);
-    seen.push([error instanceof Declined, error.name, error.message, error.stack]);
+    seen.push([error.name, error.message, error.stack]);
     await sleep('s', 5);
   };
   await journal.run(flow);
   await journal.run(flow);
-  t.match(seen[0], [false, 'Declined', 'no', /execution\.test/]);
+  t.match(seen[0], ['Declined', 'no', /execution\.test/]);
   t.strictSame(seen[1], seen[0]);
 
   const original = new RetryAfter(77, 'later');

@@ -112,7 +112,7 @@ export class FakeJournal {
     };
     attempt.stepHost = {
       clock,
-      codec: undefined,
+      format: undefined,
       linkOf: () => this.#link(executed),
       wentOn: (_, ms) => void (this.busyMs = Math.max(this.busyMs, ms)),
       warn: (_, message) => void this.warnings.push(message),

@@ -310,3 +310,42 @@ t.test('a run is also held if the function of a step awaits the step that is hel
     t.same([shop.charges, shop.shipments], [['old'], ['old']]);
   }),
 );
+
+t.test(
+  "a worker restores the class that a step has thrown in it, and another holds the run with the class's name",
+  (t) =>
+    onStage(async ({ client, elapse, outage, worker }) => {
+      class CardDeclined extends Error {}
+      const did: string[] = [];
+      const pay = async (rethrows: boolean, { step, waitFor }: ProcessorContext): Promise<void> => {
+        try {
+          await step('charge', () => Promise.reject(new CardDeclined()));
+        } catch (error) {
+          if (!(error instanceof CardDeclined) && rethrows) throw error;
+          const decision = error instanceof CardDeclined ? 'reject' : 'ship';
+          await step(decision, () => did.push(decision));
+        }
+        await waitFor('close');
+      };
+      const first = await worker({ pay });
+      const submit = async (rethrows: boolean) =>
+        (await client.runs.submit('a', { processor: 'pay', arguments: rethrows })).id;
+      const [same, ...others] = [await submit(true), await submit(true), await submit(false)];
+      await elapse(60_000);
+      await client.runs.signal(same, 'close');
+      t.equal((await client.runs.result(same)).state, 'SUCCEEDED');
+
+      await first.drain();
+      await worker({ pay });
+      for (const id of others) await client.runs.signal(id, 'close');
+      await elapse(60_000);
+      await outage(1_000);
+      for (const id of others) {
+        const waitsFor = /class CardDeclined this worker lacks.*"classes"/;
+        t.match(await client.runs.get(id), { state: 'SCHEDULED', attempt: 1, waitsFor });
+      }
+      await worker({ pay }, { classes: [CardDeclined] });
+      for (const id of others) t.equal((await client.runs.result(id)).state, 'SUCCEEDED');
+      t.strictSame(did, ['reject', 'reject', 'reject']);
+    }),
+);

@@ -38,8 +38,11 @@ export async function readErrorsAt(
 export function withCauses(error: string): string {
   let parts = partsOfDescription(error);
   let text = withoutStack(parts.own);
-  while (parts.cause !== '') {
-    parts = partsOfDescription(parts.cause);
+  for (
+    let next: [string[], string] | undefined;
+    (next = parts.nested.find(([[label]]) => label === 'cause')) !== undefined;
+  ) {
+    parts = partsOfDescription(next[1]);
     const cause = errorLine(parts.own).replace(/ \{$/, '');
     if (!text.includes(cause.replace(/^\w+: /, ''))) text += `\n[cause]: ${cause}`;
   }

@@ -78,6 +78,8 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   #state: ExecutionState;
   /** See `leave`. */
   #leavesWith: LeftOff | undefined;
+  /** See `LeftOff.lacked_class`. */
+  lackedClass: string | undefined;
   /** See `widen`. */
   #widened: NonNullable<LeftOff['widened']> | undefined;
   /** The steps that were executing at the latest stall, until a 'hold'. */
@@ -223,7 +225,8 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   /** Set while the code gets no further because it doesn't fit the run. */
   get mismatch(): PastCheck['mismatch'] | undefined {
     const { step, missing } = this.#leavesWith ?? {};
-    return step ? { step, missing: missing! } : this.pastCheck.isHolding ? this.pastCheck.mismatch : undefined;
+    const found = step ? { step, missing: missing! } : this.pastCheck.isHolding ? this.pastCheck.mismatch : undefined;
+    return found && this.lackedClass ? { ...found, lackedClass: this.lackedClass } : found;
   }
 
   /** The processor has returned. If it doesn't fit a cancelled run, its result doesn't make that succeed. */
@@ -269,7 +272,8 @@ export class ExecutionCore<A extends Manner> extends SlotTable<A> {
   leftOff(how: 'suspends' | 'gives up' | 'fails'): LeftOff | undefined {
     if (this.#start.isCancelled) return undefined;
     const underWay = this.pastCheck.leftUnderWay(how === 'fails' ? redoableNames(this.journal) : []);
-    if (how === 'gives up') return { underWay, ...(this.#leavesWith ?? this.mismatch) };
+    if (how === 'gives up')
+      return { underWay, ...(this.#leavesWith?.refusedSignal ? this.#leavesWith : this.mismatch) };
     if (how === 'suspends' && this.#widened !== undefined) return { underWay, widened: this.#widened };
     return underWay.length === 0 ? undefined : { underWay };
   }
