@@ -11,7 +11,7 @@ import { withBrands } from './error-parts.js';
 import { hide, isSymbolName, lose, withSymbolsByName } from './lost-parts.js';
 import { failureOf, guarded, StandIn, seal, unsealed } from './only-json.js';
 import { temporalNames, temporalOf } from './temporal.js';
-import { atPath, pathText, type ValuePath } from './value-path.js';
+import { atPath, pathText, shownPart, type ValuePath } from './value-path.js';
 
 /** Short types can select many parts. This bounds the work: for any payload, and for each character of its JSON. */
 const partsMax = { base: 4_000_000, perCharacter: 8 };
@@ -77,19 +77,21 @@ function listOf<T>(json: unknown, wanted: string, fits: (item: unknown) => boole
   return json;
 }
 
+const namesOf = (given: unknown): string[] => listOf(given ?? [], 'names', (each) => typeof each === 'string');
+
 function errorOf(given: unknown, [className, enumerable, others]: readonly unknown[]): Error {
   const json = isObject(given) && unsealed(given);
   need(isObject(json) && typeof json['name'] === 'string' && typeof json['message'] === 'string', 'an error');
   const error = builtInError(className, json['message'], json['name']);
-  const shown = listOf(enumerable ?? [], 'names');
-  const hidden = listOf(others ?? [], 'names');
+  const shown = new Set(listOf(enumerable ?? [], 'names'));
+  const hidden = new Set(listOf(others ?? [], 'names'));
   delete error.stack;
   for (const key of Reflect.ownKeys(json) as string[]) {
     const field = Object.getOwnPropertyDescriptor(json, key)!;
     // Loggers read each enumerable field of an error.
     const fail = field.get ?? failureOf(field.value);
     if (fail !== undefined) lose(error, key, fail as () => never);
-    else if (mainErrorFields.includes(key) ? shown.includes(key) : !hidden.includes(key))
+    else if (mainErrorFields.includes(key) ? shown.has(key) : !hidden.has(key))
       Object.defineProperty(error, key, field);
     else if (key !== 'name' || error.name !== field.value) define(error, key, field.value, false);
   }
@@ -208,7 +210,11 @@ class Reader {
     need(--this.#partsLeft >= 0, 'types that select fewer parts');
     if (typeof types === 'string') return this.#named(json, types, noDetails);
     if (types === null) return json;
-    if (Array.isArray(types)) return this.#named(this.read(json, types[1] ?? null), types[0], types.slice(2));
+    if (Array.isArray(types)) {
+      const details = types.slice(2);
+      for (const each of details) this.#partsLeft -= Array.isArray(each) ? each.length : 1;
+      return this.#named(this.read(json, types[1] ?? null), types[0], details);
+    }
     need(isRecord(types), 'types');
     return Array.isArray(json) ? this.#items(json, types) : this.#fields(json, types);
   }
@@ -256,7 +262,7 @@ class Reader {
       case 'lost': {
         need(inner == null, 'null, or no field');
         // In a list, this function takes the part's place. It throws when it is called.
-        return this.#thrower([...this.path], `it was ${label}`, 'return data in its place');
+        return this.#thrower(shownPart(this.path), `it was ${label}`, 'return data in its place');
       }
       case 'lostMembers':
       case 'hiddenMembers':
@@ -264,8 +270,7 @@ class Reader {
       case 'lostSymbols':
         need(isObject(inner), 'an object');
         // Libraries copy only enumerable keys. A query that lost a condition in that way would match too much.
-        for (const key of this.#names(details))
-          hide(inner, Symbol.for(key), this.#symbolThrower(`Symbol(${key})`), true);
+        for (const key of namesOf(details)) hide(inner, Symbol.for(key), this.#symbolThrower(`Symbol(${key})`), true);
         return inner;
       case 'instance': {
         need(typeof inner === 'object' && inner !== null, 'an object');
@@ -284,7 +289,7 @@ class Reader {
         const instance = Object.setPrototypeOf({ ...fields }, listed.prototype);
         // The class's own `toJSON` would read the fields that are lost.
         define(instance, 'toJSON', () => (fields ? { ...fields, ...instance } : inner), false);
-        for (const each of this.#names(members)) delete instance[each];
+        for (const each of namesOf(members)) delete instance[each];
         return this.#lose(instance, members, label, formRemedy(label));
       }
       case 'toJSON':
@@ -304,30 +309,27 @@ class Reader {
   }
 
   #standIn(json: unknown, label: string, remedy: string): object {
-    return guarded(new StandIn(json, label), this.#thrower([...this.path], `it was an instance of ${label}`, remedy));
+    return guarded(
+      new StandIn(json, label),
+      this.#thrower(shownPart(this.path), `it was an instance of ${label}`, remedy),
+    );
   }
 
   #lose(holder: unknown, members: unknown, label: unknown, remedy: string, mark: typeof lose = lose): unknown {
     // A reader that doesn't list the class may get a string from its `toJSON`.
     if (typeof holder !== 'object' || holder === null) return holder;
-    const names = this.#names(members).filter((name) => !Object.hasOwn(holder, name));
+    const names = namesOf(members).filter((name) => !Object.hasOwn(holder, name));
     for (const name of names) {
       const get = isSymbolName(name)
         ? this.#symbolThrower(name)
-        : this.#thrower([...this.path, name], `it was a member of ${label}`, remedy);
+        : this.#thrower([...shownPart(this.path), name], `it was a member of ${label}`, remedy);
       mark(holder, name, get);
     }
     return names.some(isSymbolName) ? withSymbolsByName(holder) : holder;
   }
 
   #symbolThrower(name: string): () => never {
-    return this.#thrower([...this.path, name], 'its key is a symbol', 'send its content under a name');
-  }
-
-  #names(given: unknown): string[] {
-    const names = listOf<string>(given ?? [], 'names', (each) => typeof each === 'string');
-    need((this.#partsLeft -= names.length) >= 0, 'types that select fewer parts');
-    return names;
+    return this.#thrower([...shownPart(this.path), name], 'its key is a symbol', 'send its content under a name');
   }
 
   #thrower(path: ValuePath, cause: string, remedy: string): () => never {

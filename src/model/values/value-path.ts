@@ -15,5 +15,8 @@ export function pathText(path: Readonly<ValuePath>): string {
   return path.length > shownDepthMax ? `${text}…` : text;
 }
 
+/** Copies as much of `path` as `pathText` needs, so that the copy is cheap at any depth. */
+export const shownPart = (path: Readonly<ValuePath>): ValuePath => path.slice(0, shownDepthMax + 1);
+
 /** Empty for the whole value. */
 export const atPath = (path: Readonly<ValuePath>): string => (path.length === 0 ? '' : ` at ${pathText(path)}`);
