@@ -83,6 +83,16 @@ const edits: Record<string, Row> = {
   'a frozendict to a list': [[{}, {}], { '*': 'frozendict' }, [{ a: 1 }, []], { 0: 'frozendict' }],
   'a frozendict in a set': [[{ a: 1 }], ['set', { '*': 'frozendict' }], [{ a: 2 }], ['set', { '*': 'frozendict' }]],
   'a list in a frozendict in a set': [[{ a: 1 }], ['set', { '*': 'frozendict' }], [{ a: [] }], { '*': 'frozendict' }],
+  'raw JSON': [
+    [1.5, 'a'],
+    { 0: ['rawJSON', null, '1.5'], 1: ['rawJSON', null, '"a"'] },
+    [1.5, 'b'],
+    { 0: ['rawJSON', null, '1.5'] },
+  ],
+  'a Temporal value': [[d1, d1], { '*': 'Temporal.Instant' }, [d2, null], { 0: 'Temporal.Instant' }],
+  'what toJSON has returned': ['1.5', ['toJSON', null, 'Decimal'], '2.5', ['toJSON', null, 'Decimal']],
+  'a boxed number': [[1, 2], { '*': 'boxed' }, [3, {}], { 0: 'boxed' }],
+  'an object without a prototype': [{ due: d1 }, ['nullPrototype', due], { a: 1 }, 'nullPrototype'],
   'a deque beyond its limit': [[1], ['deque', null, 1], [1, 2], 'deque'],
   'a field that was unset': [{ a: 1, b: 1 }, { a: 'unset', b: 'unset' }, { a: 2, b: 1 }, { b: 'unset' }],
   'a field that a model had not set': [
