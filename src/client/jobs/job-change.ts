@@ -15,7 +15,7 @@ import {
   type Retry,
   withFormat1,
 } from '../../model/job-definition.js';
-import { encodePayload, type Payload, type PayloadFormat } from '../../model/payload.js';
+import { encodePayload, type Payload } from '../../model/payload.js';
 import { type JobPolicy, policyOf, type RunPolicy } from '../../model/policy.js';
 import { Bit } from '../../model/setting-origins.js';
 import { jobWithTask } from '../../model/task-work.js';
@@ -23,6 +23,7 @@ import type { ArgumentsOption, ProcessorName, TaskMap } from '../../model/tasks.
 import { trailerOf } from '../../model/values/detached.js';
 import { asEncoded, payloadOf } from '../../model/values/encoded.js';
 import { changedOrigins, ownPart, withOrigins } from '../../model/work-origins.js';
+import type { Decoding } from './known-classes.js';
 
 type Resettable<T> = { readonly [K in keyof T]?: T[K] | null };
 
@@ -83,7 +84,7 @@ const changeNames: OptionNames<JobChange> = jobNames;
  */
 export function jobChange(
   asGiven: JobChange,
-  format?: PayloadFormat,
+  format?: Decoding['format'],
 ): {
   readonly definition: DefinitionChange | undefined;
   readonly paused: boolean | undefined;
@@ -129,7 +130,7 @@ export async function changedToTask(
   job: Job,
   change: DefinitionChange,
   task: DeclaredTask,
-  format: PayloadFormat,
+  format: Decoding['format'],
 ): Promise<JobDefinition> {
   return withDialect(job, change, await jobWithTask(job.app, task, ownPart(changedSettings(job, change)), format));
 }
