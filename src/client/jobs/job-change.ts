@@ -15,7 +15,7 @@ import {
   type Retry,
   withFormat1,
 } from '../../model/job-definition.js';
-import { encodePayload, type Payload } from '../../model/payload.js';
+import { encodePayload, type Payload, type PayloadFormat } from '../../model/payload.js';
 import { type JobPolicy, policyOf, type RunPolicy } from '../../model/policy.js';
 import { Bit } from '../../model/setting-origins.js';
 import { jobWithTask } from '../../model/task-work.js';
@@ -23,7 +23,6 @@ import type { ArgumentsOption, ProcessorName, TaskMap } from '../../model/tasks.
 import { trailerOf } from '../../model/values/detached.js';
 import { asEncoded, payloadOf } from '../../model/values/encoded.js';
 import { changedOrigins, ownPart, withOrigins } from '../../model/work-origins.js';
-import type { Decoding } from './known-classes.js';
 
 type Resettable<T> = { readonly [K in keyof T]?: T[K] | null };
 
@@ -80,11 +79,11 @@ const changeNames: OptionNames<JobChange> = jobNames;
 /**
  * Splits a change into `paused`, `expectedVersion` and the remaining settings (`definition`). `definition` is undefined
  * if there are no such settings. Throws INVALID for an unknown option. The result shares no objects with `change`, so
- * the caller can modify `change` as soon as this returns.
+ * the caller can modify `change` as soon as this returns. @internal
  */
 export function jobChange(
   asGiven: JobChange,
-  format?: Decoding['format'],
+  format?: PayloadFormat,
 ): {
   readonly definition: DefinitionChange | undefined;
   readonly paused: boolean | undefined;
@@ -125,12 +124,12 @@ export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
   return withDialect(job, change, changedSettings(job, change));
 }
 
-/** Like `changedJob`, if the job is to run `task`. The job keeps its own settings, and takes the others from the task. */
+/** Like `changedJob`, if the job is to run `task`. The job keeps its own settings, and takes the others from the task. @internal */
 export async function changedToTask(
   job: Job,
   change: DefinitionChange,
   task: DeclaredTask,
-  format: Decoding['format'],
+  format: PayloadFormat,
 ): Promise<JobDefinition> {
   return withDialect(job, change, await jobWithTask(job.app, task, ownPart(changedSettings(job, change)), format));
 }
