@@ -1,7 +1,10 @@
 """Finds the class of a stored error among those that this process has. It never imports a module."""
 
+import contextlib
+import gc
 from collections import OrderedDict
 from collections.abc import Iterable
+from weakref import WeakSet
 
 from ._payloads import imported, path_of
 
@@ -10,6 +13,9 @@ Kind = type[BaseException]
 _KEPT_MAX = 1_000
 _kept: OrderedDict[tuple[str, str], Kind] = OrderedDict()
 """The classes of the latest errors. Without this reference, the collector would free one that a step has made."""
+_OF_BOTOCORE = "botocore.errorfactory:"
+_loaded_clients: WeakSet[type] = WeakSet()
+"""The classes of those clients of botocore that have made their classes of errors. Each client has a class."""
 
 
 def lineage_of(kind: Kind) -> list[str]:
@@ -31,10 +37,29 @@ def keep(kind: Kind) -> None:
 
 
 def loaded_classes() -> set[Kind]:
-    found: list[Kind] = [BaseException]
+    return _family_of(BaseException)
+
+
+def _family_of[T](base: type[T]) -> set[type[T]]:
+    found = [base]
     for kind in found:
         found += (each for each in type.__subclasses__(kind) if each.__base__ is kind)
     return set(found)
+
+
+def _load_errors_of_botocore() -> None:
+    """`except s3.exceptions.NoSuchKey` would make that class only after the copy has been raised without it.
+
+    Only the collector knows the clients. That search is slow, so it is done only while there is a new one.
+    """
+    base = imported("botocore.client:BaseClient")
+    family = _family_of(base) - {base} if base else ()
+    if new := {each for each in family if each not in _loaded_clients and not type.__subclasses__(each)}:
+        for client in gc.get_referrers(*new):
+            if id(type(client)) in map(id, new):
+                with contextlib.suppress(Exception):  # Another thread is still making it.
+                    _ = client.exceptions
+                    _loaded_clients.add(type(client))
 
 
 def _named(path: str, name: str | None) -> list[Kind]:
@@ -57,6 +82,9 @@ class ErrorClasses:
 
         `name` tells apart the classes that a factory has renamed.
         """
+        if path.startswith(_OF_BOTOCORE):  # Any worker with a client has these, so none is forgotten.
+            _load_errors_of_botocore()
+            return _named(path, name)
         return [each for each in _named(path, name) if each not in self._forgotten]
 
     def note_copy(self, path: str, name: str, kind: Kind) -> None:

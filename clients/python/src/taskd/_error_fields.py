@@ -3,6 +3,7 @@
 Workers in all languages read the plain fields. The field `python` has what `_error_copies` needs beyond these.
 """
 
+import contextlib
 import itertools
 import traceback
 from types import GetSetDescriptorType, MemberDescriptorType
@@ -12,7 +13,8 @@ from . import _validation_errors
 from ._error_classes import class_path, keep, lineage_of
 from ._error_values import KEYS_MAX, FieldPacker, attributes, left_out
 from ._model import Json
-from ._packing import json_text
+from ._packing import is_lazy_plural, json_text
+from ._payloads import imported
 
 RESERVED = ("name", "message", "cause", "python", "errorClass")
 """An attribute with such a name is stored inside `python`."""
@@ -143,11 +145,31 @@ def _attributes_of(error: BaseException) -> Json:
         own["obj"] = left_out(own["obj"])
     if isinstance(error, BaseExceptionGroup):
         del own["exceptions"]
+    with contextlib.suppress(Exception):  # The field is then lost.
+        own |= _forms_to_store(error, own)
     return {
         name: each
         for name, each in own.items()
         if isinstance(name, str) and (name == "__notes__" or not name.startswith(("__", "_taskd")))
     }
+
+
+def _forms_to_store(error: BaseException, own: Json) -> Json:
+    """Replaces the fields that would be lost, but that the documented attributes of a library's error need."""
+    if is_lazy_plural(own.get("message")) and isinstance(own.get("params"), dict):
+        # Django's `ValidationError` formats its message each time that it is read.
+        return {"message": (own["message"] % own["params"]).replace("%", "%%")}
+    if isinstance(error, imported("psycopg.errors:Error") or ()) and hasattr(result := own["_info"], "error_field"):
+        # `diag` also reads such a dict. The server can't find credentials in bytes, so keep only names and codes.
+        fields = {each: result.error_field(each) for each in imported("psycopg.errors:DiagnosticField")}
+        return {
+            "_info": {
+                int(key): each if key.name.endswith(("_NAME", "SQLSTATE", "SEVERITY")) else left_out(each)
+                for key, each in fields.items()
+                if each is not None
+            }
+        }
+    return {}
 
 
 def _links_of(error: BaseException, *, has_cause: bool) -> Json:

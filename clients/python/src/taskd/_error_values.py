@@ -143,9 +143,11 @@ def _is_request(fields: Mapping[Any, Any]) -> bool:
 def _harmless_attributes(value: Any) -> Json:
     """An object may lead into the internals of a library, so don't follow its references. A request has credentials."""
     own = {} if callable(value) else getattr(value, "__dict__", {})
-    if "status_code" in own:
+    if issubclass(type(value), imported("stripe._stripe_object:StripeObject") or ()):
+        own = own.get("_data", {})
+    elif "status_code" in own:
         return attributes(value, _RESPONSE)
-    if "headers" in own:
+    elif "headers" in own:
         return attributes(value, ["method"])
     return {key: each for key, each in own.items() if key[:1] != "_" and isinstance(each, str | int | float | None)}
 

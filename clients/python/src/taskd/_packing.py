@@ -374,6 +374,8 @@ class Packer:
             return self._lost("a secret", SECRET_REMEDY, tells_reader=True)
         if hasattr(type(value), "values_list"):
             return self._lost(f"a {name}", "send list(rows.values()), or the ids of the rows", tells_reader=True)
+        if is_lazy_plural(value):
+            return self._lost("a lazy plural without its number", "fill it in with % or format()", tells_reader=True)
         if issubclass(type(value), getattr(sys.modules.get("django.utils.functional"), "Promise", ())):
             with contextlib.suppress(TypeError):  # It is not a lazy string.
                 return self.pack(value + "")
@@ -395,6 +397,11 @@ class Packer:
         if self._purpose != "result":
             raise _unsendable(f"it is {what}, so {remedy}" if tells_reader else remedy)
         return None, ["lost", None, what, remedy] if tells_reader else ["lost", None, what]
+
+
+def is_lazy_plural(value: Any) -> bool:
+    """True for a text from Django's `ngettext_lazy` that is empty until it is formatted."""
+    return hasattr(type(value), "_get_number_value") and type(value).__module__.startswith("django.")
 
 
 def _equal_copy(value: Any, base: Any) -> Any:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 from django.http import QueryDict
-from django.utils.translation import gettext_lazy
+from django.utils.translation import gettext_lazy, ngettext_lazy
 from shop.models import Order
 from test_arrival import arriving, step_value
 
@@ -17,8 +17,12 @@ def test_a_lazy_string_and_a_query_with_single_values_arrive() -> None:
 
 @pytest.mark.parametrize(
     ("value", "remedy"),
-    [(QueryDict("id=1&id=2"), "getlist"), ({"id": Order.objects.all()}, "values")],
-    ids=["query", "rows"],
+    [
+        (QueryDict("id=1&id=2"), "getlist"),
+        ({"id": Order.objects.all()}, "values"),
+        ({"id": ngettext_lazy("{n} row", "{n} rows", "n")}, "format"),
+    ],
+    ids=["query", "rows", "plural"],
 )
 def test_what_cannot_arrive_has_a_remedy(value: Any, remedy: str) -> None:
     got = step_value(value)

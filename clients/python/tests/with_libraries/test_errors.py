@@ -11,23 +11,30 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from io import StringIO
 from typing import Any
 
+import botocore.exceptions
+import botocore.session
+import botocore.stub
 import httpx
 import pandas as pd
 import pydantic
 import pytest
 import requests
 import sqlalchemy
+import stripe
 import urllib3
 from caught import LOST, check_reads, error_of, executions
+from conftest import until
 from pydantic_core import PydanticCustomError
 
 import taskd
 from taskd._error_fields import error_fields
+from taskd.testing import Signal, run_processor
 
 pytestmark = pytest.mark.usefixtures("replays")
 
 SECRET = "s3cr" + "3t"
 LOGIN = {"Authorization": f"Bearer {SECRET}", "X-Key": SECRET}
+DECLINED = {"code": "card_declined", "decline_code": "lost_card", "message": "no", "payment_intent": {"id": "pi_1"}}
 
 
 class Busy(BaseHTTPRequestHandler):
@@ -197,6 +204,14 @@ TABLE: dict[str, tuple[Callable[[Urls], object], list[Any]]] = {
         [lambda e: (e.request.method, type(e.__cause__), e.__cause__.args[0].errno)],
     ),
     "httpx, a timeout": (lambda urls: httpx.get(urls.silent, timeout=0.05), [type]),
+    "stripe, a declined card": (
+        lambda _: throw(stripe.CardError("declined", None, "card_declined", json_body={"error": DECLINED})),
+        [
+            lambda e: (e.code, e.error.code, e.error.decline_code, e.error.message, e.error.param),
+            lambda e: e.json_body["error"]["payment_intent"]["id"],
+            (lambda e: e.error.payment_intent.id, LOST),
+        ],
+    ),
     "urllib, a status": (
         lambda urls: open_url(urls.busy),
         [
@@ -234,3 +249,50 @@ def test_the_server_removes_a_credential_from_an_input(client: taskd.Client, wor
         Account.model_validate({"credentials": {"pin": SECRET}})
 
     assert executions(client, worker, app, work, lambda e: e.errors()[0]["input"]) == [SECRET, "[redacted]"]
+
+
+def new_s3(urls: Urls) -> Any:
+    """Each session makes its own classes of errors, when the `exceptions` of its client are first read."""
+    login = {"aws_access_key_id": "a", "aws_secret_access_key": "b"}
+    return botocore.session.get_session().create_client("s3", "us-east-1", endpoint_url=urls.closed, **login)
+
+
+def flow_with_s3(get_client: Callable[[], Any], seen: list[str]) -> Callable[[taskd.Context], None]:
+    def flow(ctx: taskd.Context) -> None:
+        s3 = get_client()
+
+        def download(_: str) -> None:
+            with botocore.stub.Stubber(s3) as stubber:
+                stubber.add_client_error("get_object", "NoSuchKey")
+                s3.get_object(Bucket="bucket", Key="key")
+
+        try:
+            ctx.step("download", download)
+        except s3.exceptions.NoSuchBucket:
+            seen.append("no bucket")
+        except s3.exceptions.NoSuchKey:
+            seen.append("no key")
+        except botocore.exceptions.ClientError:
+            seen.append("another error")
+        ctx.wait_for("go")
+
+    return flow
+
+
+def test_a_new_client_of_botocore_knows_its_error(
+    client: taskd.Client, worker: taskd.Worker, app: str, urls: Urls
+) -> None:
+    seen: list[str] = []
+    worker.processor(flow_with_s3(lambda: new_s3(urls), seen))
+    with worker:
+        run_id = client.submit(app, "flow", attempts_max=1)
+        until(lambda: seen and client.get(run_id).state != "RUNNING")
+        client.signal(run_id, "go")
+        client.result(run_id, timeout=60)
+    assert len(seen) > 1 and set(seen) == {"no key"}
+
+
+def test_the_kit_keeps_the_classes_of_botocore(urls: Urls) -> None:
+    s3, seen = new_s3(urls), list[str]()
+    run_processor(flow_with_s3(lambda: s3, seen), signals=[Signal("go")])
+    assert len(seen) > 1 and set(seen) == {"no key"}
