@@ -45,6 +45,20 @@ function usefulHeaders(headers: object): object {
   return Object.fromEntries(all.filter(([name]) => usefulHeader.test(String(name)))) as object;
 }
 
+/**
+ * If the field `key` of an error's copy has headers, gives them the `get` and `has` of `Headers`. These call `fail` for a name
+ * that is never stored.
+ */
+export function addHeaderMethods(key: string, headers: object, fail: (name: string) => never): void {
+  if (!headersName.test(key) || !isPlain(headers)) return;
+  const get = (name: string): unknown => {
+    if (!usefulHeader.test(name)) fail(name);
+    return Object.entries(headers).find(([each]) => each.toLowerCase() === name.toLowerCase())?.[1] ?? null;
+  };
+  for (const [name, value] of Object.entries({ get, has: (name: string) => get(name) !== null }))
+    Object.defineProperty(headers, name, { value, writable: true, configurable: true });
+}
+
 /** True for a request or its settings, a connection, and a response that isn't plain data. */
 function isTransport(value: object): boolean {
   if (!isPlain(value)) return 'headers' in value || 'emit' in value;
@@ -58,5 +72,6 @@ function summaryOf(transport: object): object {
     if (typeof value === 'number') summary[key] = value;
     else if (typeof value === 'string' && value !== '') summary[key] = key === 'url' ? value.split('?', 1)[0] : value;
   }
-  return summary;
+  const { ok, headers } = transport as Partial<Response>;
+  return typeof ok === 'boolean' ? { ...summary, ok, headers: usefulHeaders(Object(headers)) } : summary;
 }

@@ -1,5 +1,6 @@
 /** The stored copy of a thrown error, and the error that is made from it. worker/attempts/error-copy.ts writes the copies. */
-import { isError } from '../base/credentials.js';
+import { addHeaderMethods, isError } from '../base/credentials.js';
+import { invalid } from '../base/errors.js';
 import { isPlain, isRecord } from '../base/objects.js';
 import { sharedErrorClasses } from '../base/package-copies.js';
 import { fieldOf, partsOfDescription } from '../base/thrown.js';
@@ -8,7 +9,7 @@ import type { Classes } from './values/classes.js';
 import { withBrands } from './values/error-parts.js';
 import { parseExactly } from './values/exact-json.js';
 import { fromJson } from './values/from-json.js';
-import { lose } from './values/lost-parts.js';
+import { lose, lostEarlier } from './values/lost-parts.js';
 import { failureOf, unsealed } from './values/only-json.js';
 
 /** An error in a field of another error is stored as an object with only this key. */
@@ -79,13 +80,20 @@ function errorFrom(copy: ErrorCopy, classes: Classes, find: FindClass | undefine
     // Loggers read each enumerable field of an error.
     const fail = failureOf(value);
     if (fail !== undefined) lose(error, key, fail);
-    else if (key !== '__proto__') define(key, withErrors(value, classes, find), key !== 'message');
+    else if (key !== '__proto__') define(key, withErrors(value, classes, find, key), key !== 'message');
   }
+  for (const key of lostEarlier(fields ?? {}) ?? []) lose(error, key, () => fields[key] as never);
   return withBrands(error, withErrors(unsealed(symbols ?? {}), classes, find) as object);
 }
 
-/** Replaces the nested copies in `value` by errors. Changes objects in place. */
-function withErrors(value: unknown, classes: Classes, find: FindClass | undefined): unknown {
+function missHeader(name: string): never {
+  throw invalid(
+    `the copy of an error doesn't keep the header ${name}: catch the error inside the step, and read it there`,
+  );
+}
+
+/** Replaces the nested copies in `value` by errors. Changes objects in place. `name` is that of its field. */
+function withErrors(value: unknown, classes: Classes, find: FindClass | undefined, name = ''): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (isNestedError(value)) return errorFrom(value[errorKey], classes, find);
   const within = <V>(part: V): V => withErrors(part, classes, find) as V;
@@ -94,8 +102,9 @@ function withErrors(value: unknown, classes: Classes, find: FindClass | undefine
   if (!Array.isArray(value) && !isPlain(value) && classes.nameOf(value) === undefined) return value;
   Reflect.deleteProperty(value, '__proto__');
   for (const [key, part] of Object.entries(unsealed(value))) {
-    if (failureOf(part) === undefined) Reflect.set(value, key, within(part));
+    if (failureOf(part) === undefined) Reflect.set(value, key, withErrors(part, classes, find, key));
   }
+  addHeaderMethods(name, value, missHeader);
   return value;
 }
 

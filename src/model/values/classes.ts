@@ -2,6 +2,7 @@
 import { invalid } from '../../base/errors.js';
 import { isRecord } from '../../base/objects.js';
 import { shown } from '../../base/options.js';
+import { temporalNames } from './temporal.js';
 
 /** A class whose instances and errors keep their class when they travel. */
 export interface ListedClass {
@@ -48,8 +49,14 @@ export interface ClassEntry {
   readonly asJson?: true;
 }
 
+/** A class of `Temporal`, such as that of a polyfill, calls it `from`. */
+function ownFromJson(given: unknown): unknown {
+  const { fromJSON, from, prototype } = Object(given);
+  return fromJSON ?? (temporalNames.has(prototype?.[Symbol.toStringTag]) ? from : undefined);
+}
+
 function entryOf(given: unknown, key: string, remedy: string): ClassEntry & { readonly name: string } {
-  const entry: Record<string, unknown> = isRecord(given) ? given : { class: given, fromJSON: Object(given).fromJSON };
+  const entry: Record<string, unknown> = isRecord(given) ? given : { class: given, fromJSON: ownFromJson(given) };
   const { class: made, fromJSON, toJSON, asJson } = entry;
   if (typeof made !== 'function' || typeof made.prototype !== 'object' || made.prototype === null) {
     throw invalid(`classes has ${shown(given)} at ${key}: ${remedy}`);
@@ -151,12 +158,18 @@ export const formRemedy = (name: unknown): string =>
 
 /** For a class with `toJSON` that isn't listed. @internal */
 export const jsonRemedy = (label: unknown): string =>
-  `add { class: ${label}, fromJSON: (json) => … } to classes to get an instance, or { class: ${label}, asJson: true } to get its JSON`;
+  `add { class: ${label}, fromJSON: (json) => … } to classes to get an instance, or { class: ${label}, asJson: true } to get its JSON. Calls by name or id use the classes of the client or worker, and a task with runIn only its own`;
 
 /** What people call the class of an instance, or of a prototype. A tag outlives a minifier. @internal */
 export function labelOf(value: object): string {
   const tag = Object.prototype.toString.call(value).slice(8, -1);
-  return (Symbol.toStringTag in value && tag !== 'Object' ? tag : value.constructor?.name) || 'a class';
+  return Symbol.toStringTag in value && tag !== 'Object' ? tag : classNameOf(value);
+}
+
+/** Each model of Mongoose is a class with the name `model`. @internal */
+export function classNameOf(value: object): string {
+  const { modelName, name } = Object(value.constructor);
+  return (typeof modelName === 'string' ? modelName : name) || 'a class';
 }
 
 /** Returns undefined if there are none. Throws INVALID unless `given` is a `ClassList`. @internal */

@@ -14,7 +14,7 @@ const [two, three] = [padded(2), padded(3)];
 /** Like `Date.prototype.toJSON`, which takes three times as long. */
 export function isoText(date: Date): string | null {
   const year = date.getUTCFullYear();
-  if (!(year >= 1_000 && year <= 9_999)) return Number.isNaN(year) ? null : date.toISOString();
+  if (!(year >= 1_000 && year <= 9_999)) return Number.isNaN(year) ? null : Date.prototype.toISOString.call(date);
   const day = `${year}-${two[date.getUTCMonth() + 1]}-${two[date.getUTCDate()]}`;
   const time = `${two[date.getUTCHours()]}:${two[date.getUTCMinutes()]}:${two[date.getUTCSeconds()]}`;
   return `${day}T${time}.${three[date.getUTCMilliseconds()]}Z`;

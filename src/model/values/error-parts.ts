@@ -1,5 +1,6 @@
 /** What travels of an error that is part of a value. worker/attempts/error-copy.ts does the same for a thrown one. */
 import { withoutCredentials, withoutUrlSecrets } from '../../base/credentials.js';
+import { fieldOf } from '../../base/thrown.js';
 import { mainErrorFields } from './built-in-errors.js';
 
 /** The fields on which code usually branches. They are copied even if they are inherited. */
@@ -54,23 +55,30 @@ export function hasUrlSecrets({ buffer, byteOffset, byteLength }: ArrayBufferVie
   return withoutUrlSecrets(text) !== text;
 }
 
-/** The registered symbols of an error and its classes, by which libraries such as the AI SDK recognize their errors. */
-export function brandsOf(error: object): Map<string, symbol> {
-  const brands = new Map<string, symbol>();
+/** The `instanceof` of zod ignores prototypes, and looks for the name of its class in the set `_zod.traits`. */
+const zodTraits = '_zod.traits';
+
+/** What libraries recognize their errors by: the fields under registered symbols, as in the AI SDK, and `zodTraits`. */
+export function brandsOf(error: object): Record<string, unknown> {
+  const brands = new Map<string, unknown>();
+  const traits = fieldOf(Object(fieldOf(error, '_zod')), 'traits');
+  if (traits instanceof Set) brands.set(zodTraits, [...traits].join());
   for (let at: object | null = error; at !== null; at = Object.getPrototypeOf(at)) {
     for (const symbol of Object.getOwnPropertySymbols(at)) {
       const key = Symbol.keyFor(symbol);
       // A copy of a child's `Throttled` must not throttle its caller.
-      if (key !== undefined && !key.startsWith('taskd.')) brands.set(key, symbol);
+      if (key !== undefined && !key.startsWith('taskd.')) brands.set(key, fieldOf(error, symbol));
     }
   }
-  return brands;
+  return Object.fromEntries(brands);
 }
 
 export function withBrands<E extends object>(error: E, brands: object): E {
+  const define = (key: PropertyKey, value: unknown): unknown =>
+    Object.defineProperty(error, key, { value, writable: true, configurable: true });
   for (const [key, value] of Object.entries(brands)) {
-    if (!key.startsWith('taskd.'))
-      Object.defineProperty(error, Symbol.for(key), { value, writable: true, configurable: true });
+    if (key === zodTraits) define('_zod', { traits: new Set(String(value).split(',')) });
+    else if (!key.startsWith('taskd.')) define(Symbol.for(key), value);
   }
   return error;
 }

@@ -6,9 +6,9 @@ import { thrownLine } from '../../base/user-code.js';
 import { daysInMonth } from '../../timer/civil-date.js';
 import { builtInError, mainErrorFields } from './built-in-errors.js';
 import { type Classes, formRemedy, jsonRemedy } from './classes.js';
-import { datesTypes, withDates } from './dates.js';
+import { datesTypes, isoText, withDates } from './dates.js';
 import { withBrands } from './error-parts.js';
-import { hide, isSymbolName, lose, withSymbolsByName } from './lost-parts.js';
+import { hide, isSymbolName, lose, noteHidden, withSymbolsByName } from './lost-parts.js';
 import { failureOf, guarded, StandIn, seal, unsealed } from './only-json.js';
 import { temporalNames, temporalOf } from './temporal.js';
 import { atPath, pathText, shownPart, type ValuePath } from './value-path.js';
@@ -325,7 +325,11 @@ class Reader {
         : this.#thrower([...shownPart(this.path), name], `it was a member of ${label}`, remedy);
       mark(holder, name, get);
     }
-    return names.some(isSymbolName) ? withSymbolsByName(holder) : holder;
+    // The `toJSON` of a date would call that.
+    if (holder instanceof Date && names.includes('toISOString')) define(holder, 'toJSON', () => isoText(holder), false);
+    const made = names.some(isSymbolName) ? withSymbolsByName(holder) : holder;
+    if (mark === hide && names.length > 0) noteHidden(made, label, names);
+    return made;
   }
 
   #symbolThrower(name: string): () => never {
@@ -335,7 +339,7 @@ class Reader {
   #thrower(path: ValuePath, cause: string, remedy: string): () => never {
     const what = this.#what;
     return () => {
-      throw invalid(`${pathText(path)} in ${what} has not arrived, because ${cause}: ${remedy}`);
+      throw invalid(`${pathText(path) || 'the value'} in ${what} has not arrived, because ${cause}: ${remedy}`);
     };
   }
 }

@@ -33,6 +33,27 @@ export function lostEarlier(holder: object): readonly string[] | undefined {
     : undefined;
 }
 
+interface HiddenMembers {
+  readonly label: unknown;
+  readonly names: readonly string[];
+}
+
+const hiddenMembers = new WeakMap<object, HiddenMembers>();
+let hasHiddenAny = false;
+
+/** Lets `hiddenEarlier` know these members of the class `label`, which `hide` has put into `holder`. */
+export function noteHidden(holder: object, label: unknown, names: readonly string[]): void {
+  hasHiddenAny = true;
+  hiddenMembers.set(holder, { label, names: [...(hiddenMembers.get(holder)?.names ?? []), ...names] });
+}
+
+/** Like `lostEarlier`, for the members that refuse no arguments. */
+export function hiddenEarlier(holder: object): HiddenMembers | undefined {
+  const noted = hasHiddenAny ? hiddenMembers.get(holder) : undefined;
+  const names = noted?.names.filter((name) => !Object.prototype.propertyIsEnumerable.call(holder, name));
+  return names?.length ? { label: noted!.label, names } : undefined;
+}
+
 interface Members {
   readonly getters: readonly string[];
   /** `toString` and `valueOf`, if the class says how an instance becomes text or a number. */

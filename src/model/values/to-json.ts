@@ -5,16 +5,16 @@ import { asBuffer } from '../../base/bytes.js';
 import { invalid } from '../../base/errors.js';
 import { integerDigitsMax } from '../../base/limits.js';
 import { isPlain } from '../../base/objects.js';
-import { fieldOf } from '../../base/thrown.js';
 import { thrownLine } from '../../base/user-code.js';
 import { builtInClassOf } from './built-in-errors.js';
-import { type ClassEntry, type Classes, formRemedy, jsonRemedy, labelOf } from './classes.js';
+import { type ClassEntry, type Classes, classNameOf, formRemedy, jsonRemedy, labelOf } from './classes.js';
 import { isoText, looksLikeDate } from './dates.js';
 import { brandsOf, partsOfError, storablePart } from './error-parts.js';
 import { sentinelInteger, withDigits } from './exact-json.js';
 import {
   contentSymbols,
   extraKeys,
+  hiddenEarlier,
   hidesContent,
   isCondition,
   lostEarlier,
@@ -22,7 +22,7 @@ import {
   membersOf,
   privateMembers,
 } from './lost-parts.js';
-import { unsealed } from './only-json.js';
+import { StandIn, unsealed } from './only-json.js';
 import { temporalNames } from './temporal.js';
 import { atPath, type ValuePath } from './value-path.js';
 
@@ -160,7 +160,7 @@ class Writer {
 
   #object(value: object): unknown {
     const prototype: object | null = Object.getPrototypeOf(value);
-    if (prototype === Date.prototype) return this.#date(value as Date);
+    if (prototype === Date.prototype) return this.#stillHidden(value, this.#date(value as Date));
     if (this.#parents.includes(value)) throw new Refusal('a cycle', 'send an id in the place of that reference');
     this.#parents.push(value);
     let json: unknown;
@@ -170,7 +170,12 @@ class Writer {
     const lost = lostEarlier(value);
     if (lost?.length) this.#lostMembers(json, 'an earlier result', lost, 'send the parts that it has');
     this.#parents.pop();
-    return json;
+    return this.#stillHidden(value, json);
+  }
+
+  #stillHidden(value: object, json: unknown): unknown {
+    const hidden = hiddenEarlier(value);
+    return hidden === undefined ? json : this.#named('hiddenMembers', json, [hidden.label, hidden.names]);
   }
 
   #literal(fields: Fields): unknown {
@@ -289,7 +294,8 @@ class Writer {
     const made = this.#builtIn(value, hasToJson(value));
     if (made === undefined && hasToJson(value)) return this.#unlistedForm(value, prototype);
     const [json, builtIn] = made ?? [this.#content(value, prototype)];
-    const label = labelOf(value);
+    // A subclass inherits the tag of its built-in class.
+    const label = builtIn && !(value instanceof StandIn) ? classNameOf(value) : labelOf(value);
     const { all } = membersOf(prototype);
     if (builtIn === undefined && hidesContent(value)) {
       const remedy = `send its content in plain objects and arrays, or ${formRemedy(label)}`;
@@ -315,7 +321,10 @@ class Writer {
     // These have no class that could be listed.
     const isLiteral = isPlain(value) || prototype === Array.prototype || typeof value === 'function';
     if (this.#takesJson || isLiteral) return this.#form(value, form);
-    const label = labelOf(value);
+    const name = labelOf(value);
+    // A reader would take it for its listed namesake.
+    const hasNamesake = !(value instanceof StandIn) && this.#classes.labelled(name) !== undefined;
+    const label = hasNamesake ? `${name} (not the listed one)` : name;
     if (typeof form === 'object' && form !== null) {
       const [json, leftOut] = [this.#form(value, form), leftOutOf(value, form)];
       return leftOut.length === 0 ? json : this.#named('toJSON', json, [label, leftOut]);
@@ -339,7 +348,7 @@ class Writer {
   #listed(value: object, prototype: object, name: string): unknown {
     const listed = this.#classes.named(name)!;
     if (listed.asJson) return this.#listedForm(value, (value as { toJSON(): unknown }).toJSON(), listed);
-    const label = prototype.constructor?.name || 'a class';
+    const label = classNameOf(value);
     let isOtherClass = prototype !== listed.prototype;
     let json: unknown;
     const hasForm = listed.toJSON !== undefined || hasToJson(value);
@@ -356,7 +365,7 @@ class Writer {
       const members = builtIn ? getters : [...getters, ...membersOf(listed.prototype).conversions];
       json = this.#named('instance', builtIn ? ofBuiltIn : this.#fields({ ...value }), [name, members]);
       // A copy of a map or the like has no content, so its getters can't be tried.
-      const lost = builtIn && !isError(value) ? [] : privateMembers(value, prototype, members);
+      const lost = builtIn && !isError(value) ? fieldsBeside(value) : privateMembers(value, prototype, members);
       if (lost.length > 0) this.#lostMembers(json, label, lost, formRemedy(label));
     }
     if (!isOtherClass) return json;
@@ -403,7 +412,7 @@ class Writer {
     if (this.#rules.omitsStacks) delete fields['stack'];
     const details = hidden.length === 0 ? [className, shown] : [className, shown, hidden];
     const json = this.#named('Error', this.#fields(fields, true), details);
-    const brands = Array.from(brandsOf(error), ([key, symbol]) => [key, storablePart(key, fieldOf(error, symbol), '')]);
+    const brands = Object.entries(brandsOf(error)).map(([key, each]) => [key, storablePart(key, each, '')]);
     const kept = brands.filter(([, each]) => isPlainScalar(each));
     if (kept.length > 0) this.#named('symbols', json, [Object.fromEntries(kept)]);
     return [json, className === 'DOMException' ? DOMException.prototype : fields];
@@ -459,14 +468,22 @@ function leftOutOf(value: object, form: unknown): string[] {
   return [...[...getters, ...fields].filter((name) => !(name in form)), ...conversions];
 }
 
-/** What a subclass of `Date` has for a zone of its own, and the hidden fields of an array, such as the `count` of a query's rows. */
+/** The own fields of a date, a map or a set, for which its JSON has no place. */
+const fieldsBeside = (value: object): string[] =>
+  kinds.isDate(value) || kinds.isMap(value) || kinds.isSet(value) ? Object.keys(value) : [];
+
+/**
+ * What a subclass of `Date` has for a zone of its own, the fields and look-ups of a subclass of `Map` or `Set`, and the hidden
+ * fields of an array, such as the `count` of a query's rows.
+ */
 function hiddenInBuiltIn(value: object, builtIn: object): string[] {
-  if (builtIn === Date.prototype) {
-    // Another realm has its own `Date`.
+  if (kinds.isDate(value) || kinds.isMap(value) || kinds.isSet(value)) {
+    // Another realm has its own built-in classes.
     let base: object = Object.getPrototypeOf(value);
     while (!isPlain(base)) base = Object.getPrototypeOf(base);
     const overridden = membersBeyond(base, Object.getPrototypeOf(value)).filter((name) => name in builtIn);
-    return [...Object.keys(value), ...overridden.filter((name) => /^(?:[gs]et(?!Time$|UTC)|to\w*String$)/.test(name))];
+    const differing = kinds.isDate(value) ? /^(?:[gs]et(?!Time$|UTC)|to\w*String$)/ : /^(?:get|has)$/;
+    return [...Object.keys(value), ...overridden.filter((name) => differing.test(name))];
   }
   if (!Array.isArray(value)) return [];
   const isHidden = (key: string): boolean => !Object.prototype.propertyIsEnumerable.call(value, key);

@@ -5,7 +5,7 @@ import { errorCopyLengthMax } from '../../base/limits.js';
 import { hasFields, isPlain } from '../../base/objects.js';
 import { sharedErrorClasses } from '../../base/package-copies.js';
 import { shortened } from '../../base/shortened.js';
-import { describeThrown, fieldOf } from '../../base/thrown.js';
+import { describeThrown } from '../../base/thrown.js';
 import { type ErrorCopy, errorKey, isNestedError } from '../../model/copied-error.js';
 import { encodePayload, resultValue, ways } from '../../model/payload.js';
 import type { ThrownClasses } from '../../model/thrown-classes.js';
@@ -95,7 +95,7 @@ class Copier {
     const classes = error instanceof AttemptStopped ? [] : this.#classNames(error, base);
     if (isUnlisted && classes[0] === prototype?.constructor?.name) this.#known?.add(classes, prototype!);
     const instance = this.#remade(error, budget);
-    const brands = Object.fromEntries(Array.from(brandsOf(error), ([key, symbol]) => [key, fieldOf(error, symbol)]));
+    const brands = brandsOf(error);
     const symbols = this.#fields(brands, ownKeys(brands), budget);
     const kind = {
       ...(base !== 'Error' && { base }),
