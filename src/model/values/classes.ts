@@ -116,6 +116,12 @@ export class Classes {
     return this.named(label) ?? this.#byName.values().find(({ prototype }) => labelOf(prototype) === label);
   }
 
+  /** Like `labelOf`, but `labelled` doesn't take it for a listed class with the same name. */
+  labelOfUnlisted(instance: object): string {
+    const label = labelOf(instance);
+    return this.labelled(label) === undefined ? label : `${label} (not the listed one)`;
+  }
+
   /** The name of the nearest listed class of which `instance` is an instance. */
   nameOf(instance: object): string | undefined {
     if (this.#names.size === 0) return undefined;

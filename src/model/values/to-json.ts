@@ -321,10 +321,7 @@ class Writer {
     // These have no class that could be listed.
     const isLiteral = isPlain(value) || prototype === Array.prototype || typeof value === 'function';
     if (this.#takesJson || isLiteral) return this.#form(value, form);
-    const name = labelOf(value);
-    // A reader would take it for its listed namesake.
-    const hasNamesake = !(value instanceof StandIn) && this.#classes.labelled(name) !== undefined;
-    const label = hasNamesake ? `${name} (not the listed one)` : name;
+    const label = value instanceof StandIn ? labelOf(value) : this.#classes.labelOfUnlisted(value);
     if (typeof form === 'object' && form !== null) {
       const [json, leftOut] = [this.#form(value, form), leftOutOf(value, form)];
       return leftOut.length === 0 ? json : this.#named('toJSON', json, [label, leftOut]);

@@ -14,6 +14,7 @@ import { type Classes, labelOf } from '../../model/values/classes.js';
 import { branchFields, brandsOf, errorKeys, hasUrlSecrets } from '../../model/values/error-parts.js';
 import { membersOf } from '../../model/values/lost-parts.js';
 import { StandIn, unsealed } from '../../model/values/only-json.js';
+import { temporalNames } from '../../model/values/temporal.js';
 import { toJson } from '../../model/values/to-json.js';
 import { AttemptStopped, errorTextMax } from './run-error.js';
 
@@ -196,7 +197,11 @@ class Copier {
     const form: unknown = (value as { toJSON?(): unknown }).toJSON?.();
     if (listed !== undefined) return member(form);
     // A decimal, an id, or a value of `Temporal`, which the stand-in's tag names.
-    if (form !== undefined && typeof form !== 'object') return new StandIn(member(form), labelOf(value));
+    if (form !== undefined && typeof form !== 'object') {
+      const label = labelOf(value);
+      const isNamed = value instanceof StandIn || temporalNames.has(label);
+      return new StandIn(member(form), isNamed ? label : this.#classes.labelOfUnlisted(value));
+    }
     // A promise, a weak map and the like have no fields.
     if (Symbol.toStringTag in value) return undefined;
     // An instance of another class may lead into the internals of a library, so don't follow its references.

@@ -84,6 +84,8 @@ t.test("an unlisted class doesn't arrive as a listed one with its name", async (
   const [Listed, Other] = [textClass(), textClass()];
   const classes = new Classes([{ class: Listed, fromJSON: () => new Listed() }]);
   t.throws(() => asResult({ it: new Other() }, classes).it, /an instance of Text \(not the listed one\)/);
+  const copy = copyOfThrown(Object.assign(new Error('x'), { it: new Other() }), classes, 'store');
+  t.throws(() => (copiedError(copy, '', classes) as Arrived).it, /not the listed one/);
 });
 
 t.test('errors name the class and the part', async (t) => {
