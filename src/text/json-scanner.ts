@@ -3,6 +3,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { integerDigitsMax } from '../base/limits.js';
 import type { Sliced } from '../base/sliced.js';
+import { usualDigitsMax } from '../model/values/exact-json.js';
 
 /** Lets the event loop run at each pause. A scheduler in this process would lose its shards if it stood still. */
 export async function inSlices<T>(scan: Sliced<T>): Promise<T> {
@@ -28,6 +29,8 @@ export interface Findings {
   readonly isDoubtful: boolean;
   /** An integer has more than `integerDigitsMax` digits. */
   readonly hasLongInteger: boolean;
+  /** An integer has more than `usualDigitsMax` digits. */
+  readonly hasWideInteger: boolean;
 }
 
 const sliceBytes = 256 * 1024;
@@ -67,6 +70,7 @@ export class JsonScanner {
   #escapeAt = -1;
   #doubtAt = -1;
   #longIntegerAt = -1;
+  #wideIntegerAt = -1;
   /** The hashes of the keys of all open objects, up to `#keyCount`. */
   readonly #keyHashes: number[] = [];
   #keyCount = 0;
@@ -113,6 +117,7 @@ export class JsonScanner {
       hasEscapes: this.#escapeAt >= start,
       isDoubtful: this.#doubtAt >= start,
       hasLongInteger: this.#longIntegerAt >= start,
+      hasWideInteger: this.#wideIntegerAt >= start,
     };
   }
 
@@ -253,7 +258,10 @@ export class JsonScanner {
       at++;
       at = this.#afterDigits(bytes[at] === minus || bytes[at] === plus ? at + 1 : at, 'a digit');
     }
-    if (at - start > integerDigitsMax && at === integerEnd) this.#longIntegerAt = start;
+    if (at - start > usualDigitsMax && at === integerEnd) {
+      this.#wideIntegerAt = start;
+      if (at - start > integerDigitsMax) this.#longIntegerAt = start;
+    }
     this.at = at;
   }
 

@@ -9,13 +9,12 @@ import { parse } from 'lossless-json';
 import { asBuffer } from '../base/bytes.js';
 import { atOnce } from '../base/sliced.js';
 import { payloadBytesMax } from '../model/artifact-limits.js';
-import { asEncoded } from '../model/values/encoded.js';
 import { bytesTypes, splitPayload } from '../model/values/trailer.js';
 import { InputError } from './input-error.js';
 import { tooDeep, withSpelling, withSpellingAndUniqueKeys } from './json-numbers.js';
 import { scanJson } from './json-scanner.js';
 import { spelledPieces, UnparsedJson } from './json-writer.js';
-import { hasLongInteger, tooManyDigits } from './long-integers.js';
+import { payloadOfUntyped, tooManyDigits } from './long-integers.js';
 import { parsePath } from './paths.js';
 import { readTextFile } from './text-file.js';
 import { undamaged } from './typed-text.js';
@@ -145,9 +144,9 @@ export function checkedJson(text: string, where: string): Uint8Array {
     }
     throw new InputError(`${where}it is not JSON: ${message} (${place}); ${remedy(json, position, where)}.`);
   }
-  const bytes = Buffer.from(json);
-  if (hasLongInteger(bytes)) throw new InputError(`${where}it ${tooManyDigits}.`);
-  return asEncoded(bytes);
+  const payload = payloadOfUntyped(Buffer.from(json));
+  if (payload === undefined) throw new InputError(`${where}it ${tooManyDigits}.`);
+  return payload;
 }
 
 function remedy(json: string, position: number, where: string): string {

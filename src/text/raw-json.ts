@@ -9,7 +9,7 @@ import { bodyValue, hasUnsafe, jsonText, losslessValue, parsedBytesMax } from '.
 import { type Findings, JsonScanner } from './json-scanner.js';
 import { Compactor } from './json-writer.js';
 
-type Spelling = Omit<Findings, 'hasLongInteger'>;
+type Spelling = Omit<Findings, 'hasLongInteger' | 'hasWideInteger'>;
 
 /** Up to this size, JSON is tidied. */
 const tidiedBytesMax = 1024 * 1024;

@@ -7,7 +7,7 @@ import { asEncoded } from '../../model/values/encoded.js';
 import { bytesTypes } from '../../model/values/trailer.js';
 import { parsedBytesMax } from '../../text/json.js';
 import { type Findings, JsonScanner } from '../../text/json-scanner.js';
-import { tooManyDigits } from '../../text/long-integers.js';
+import { exactTypes, tooManyDigits } from '../../text/long-integers.js';
 import { checkedBytes, payloadOfJson } from '../../text/payload-fields.js';
 import { RawJson } from '../../text/raw-json.js';
 import type { ControlClient } from '../operations/control-client.js';
@@ -19,11 +19,13 @@ export class GivenPayload extends RawJson {
   /** JSON text. Empty if the body has null for the types, and undefined if it has no such field. */
   types: string | undefined;
   readonly hasLongInteger: boolean;
+  readonly hasWideInteger: boolean;
 
   /** Without `findings`, `bytes` must have no long integer. */
   constructor(bytes: Buffer, findings?: Findings) {
     super(bytes, findings);
     this.hasLongInteger = findings?.hasLongInteger ?? false;
+    this.hasWideInteger = findings?.hasWideInteger ?? false;
   }
 }
 
@@ -42,8 +44,8 @@ export function payloadIn(name: 'arguments' | 'result' | 'value' | 'items', give
   if (given === null) return asEncoded(nullJson);
   const refusal = longIntegerIn(name, given);
   if (refusal !== undefined) throw refusal;
-  const { bytes, types = '' } = given as GivenPayload;
-  return payloadOfJson(name, bytes, types);
+  const { bytes, types, hasWideInteger } = given as GivenPayload;
+  return payloadOfJson(name, bytes, types || (hasWideInteger ? exactTypes : ''));
 }
 
 /** Like `payloadIn`, for a step, a signal or a reply, whose record says whether its value is bytes. */

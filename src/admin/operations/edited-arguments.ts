@@ -6,6 +6,7 @@ import type { Run } from '../../model/run.js';
 import { areOfCodec, attached, trailerOf, untypedTypes } from '../../model/values/detached.js';
 import { keptTypes } from '../../model/values/kept-types.js';
 import { bytesTypes, hasTrailer, splitPayload } from '../../model/values/trailer.js';
+import { payloadOfUntyped } from '../../text/long-integers.js';
 import { bytesOfJson, payloadOfJson } from '../../text/payload-fields.js';
 import type { ControlClient } from './control-client.js';
 
@@ -25,7 +26,9 @@ const tailBytes = 64;
 
 /** Returns the payload for `edit`. `find` reads its original, which need not exist. */
 export async function editedArguments(client: ControlClient, find: FindOriginal, edit: Edit): Promise<Uint8Array> {
-  return payloadOfJson('arguments', asBuffer(edit.json), await editedTypes(client, find, edit));
+  const json = asBuffer(splitPayload(edit.json).body);
+  const types = await editedTypes(client, find, { ...edit, json });
+  return (types === '' && payloadOfUntyped(json)) || payloadOfJson('arguments', json, types);
 }
 
 /** To follow an edit, its JSON is parsed. So above `bytesMax`, an edit of typed arguments must bring its own types. */

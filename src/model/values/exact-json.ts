@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 /** 2^53 has 16 digits. */
 const longDigits = 16;
 /** 2^64 has 20 digits. A longer integer is usually a floating-point number that was written without an exponent. */
-const usualDigitsMax = 20;
+export const usualDigitsMax = 20;
 const longNumber = new RegExp(`(?:^|[\\s:,[-])\\d{${longDigits}}`);
 /** It is random and never sent, so no other string begins with it. */
 const sentinel = randomBytes(12).toString('hex');

@@ -21,7 +21,7 @@ import type { Address } from '../../runtime/net.js';
 import { admitBody, createHttpServer } from '../../runtime/node/http-server.js';
 import { InputError } from '../../text/input-error.js';
 import { jsonText, losslessValue } from '../../text/json.js';
-import { hasLongInteger, tooManyDigits } from '../../text/long-integers.js';
+import { payloadOfUntyped, tooManyDigits } from '../../text/long-integers.js';
 import { readTextFile } from '../../text/text-file.js';
 import type { Report } from '../../worker/attempts/report.js';
 import { errorTextMax } from '../../worker/attempts/run-error.js';
@@ -204,8 +204,8 @@ function reportOf(json: string): Report | string {
     return '"final" and "retryAfterMs" are allowed only with "error"; "result" is allowed only without "error"';
   }
   if (error == null) {
-    const bytes = result === undefined ? null : Buffer.from(jsonText(result));
-    if (bytes !== null && hasLongInteger(bytes)) return `"result" ${tooManyDigits}`;
+    const bytes = result === undefined ? null : payloadOfUntyped(Buffer.from(jsonText(result)));
+    if (bytes === undefined) return `"result" ${tooManyDigits}`;
     return { outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result: bytes };
   }
   return {

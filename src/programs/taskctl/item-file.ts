@@ -1,10 +1,9 @@
 /** Reads the items of `taskctl runs map`. Each item's text is copied verbatim, so numbers are never rounded. */
 
 import { mapItemsMax } from '../../model/policy-rules.js';
-import { asEncoded } from '../../model/values/encoded.js';
 import { InputError } from '../../text/input-error.js';
 import { checkedJson } from '../../text/json.js';
-import { hasLongInteger, tooManyDigits } from '../../text/long-integers.js';
+import { payloadOfUntyped, tooManyDigits } from '../../text/long-integers.js';
 import { inputName, readTextFile } from '../../text/text-file.js';
 
 const bytesMax = 256 * 1024 * 1024;
@@ -23,9 +22,9 @@ export function parseItemFile(text: string, path: string): Uint8Array[] {
   if (isArray && !isJson(trimmed)) checkedJson(text, `${path}: `);
   const items: Uint8Array[] = [];
   for (const item of isArray ? elementsOf(trimmed) : linesOf(text, path)) {
-    const bytes = Buffer.from(item);
-    if (hasLongInteger(bytes)) throw new InputError(`${path}: item ${items.length + 1} ${tooManyDigits}`);
-    if (items.push(asEncoded(bytes)) > mapItemsMax) {
+    const payload = payloadOfUntyped(Buffer.from(item));
+    if (payload === undefined) throw new InputError(`${path}: item ${items.length + 1} ${tooManyDigits}`);
+    if (items.push(payload) > mapItemsMax) {
       throw new InputError(`${path} has more than ${mapItemsMax} items, which is the limit: split it`);
     }
   }

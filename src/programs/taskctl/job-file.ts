@@ -20,7 +20,7 @@ import {
   withInstants,
 } from '../../text/job-settings.js';
 import { bodyValue, jsonText, utf8Text } from '../../text/json.js';
-import { hasLongInteger, tooManyDigits } from '../../text/long-integers.js';
+import { payloadOfUntyped, tooManyDigits } from '../../text/long-integers.js';
 import { parseDigestText } from '../../text/quantities.js';
 import { inputName, readTextFile } from '../../text/text-file.js';
 import { parseChoice, parseSwitch } from '../../text/typed-text.js';
@@ -233,8 +233,8 @@ function entryOf(entry: ListEntry): JobFileEntry {
     rest.argumentsTypes === undefined ? undefined : rest.argumentsTypes === null ? '' : jsonText(rest.argumentsTypes);
   const raw = rest.argumentsBase64 && joinPayload(rest.argumentsBase64, types ?? '');
   const json = raw === undefined && rest.arguments !== undefined ? Buffer.from(jsonText(rest.arguments)) : undefined;
-  if (json && hasLongInteger(json)) throw new InputError(`${place}: arguments ${tooManyDigits}`);
-  const payload = raw ?? json;
+  const payload = raw ?? (json && payloadOfUntyped(json));
+  if (json && !payload) throw new InputError(`${place}: arguments ${tooManyDigits}`);
   const job = {
     processor,
     ...clientOptions(values, names),

@@ -76,3 +76,14 @@ t.test('taskctl refuses it in flags and files', async (t) => {
   t.throws(() => parseJobFile(job(long), 'jobs.yaml'), message);
   t.equal(Buffer.from(parseJobFile(job(longest), 'jobs.yaml')[0]!.edit!.json).toString(), `{"n":${longest}}`);
 });
+
+t.test('an integer of any allowed length reaches Node.js with all its digits', async (t) => {
+  const client = new TaskdClient({ servers });
+  t.teardown(() => client.close());
+  for (const digits of ['7'.repeat(20), '7'.repeat(21), longest]) {
+    const { id } = (await post('/apps/a/runs', run, digits)).body;
+    const text = `{"n":${digits}}`;
+    const payloads = [(await client.runs.get(id)).arguments, parseArguments(text), ...parseItemFile(text, 'items')];
+    for (const payload of payloads) t.strictSame(client.decode(payload!), { n: BigInt(digits) });
+  }
+});
