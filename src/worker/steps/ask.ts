@@ -163,7 +163,7 @@ export interface Shared extends Pick<StepHost<ExecutingAttempt>, 'clock'> {
   /** Undefined if the run isn't traced. */
   readonly spans: StepSpans | undefined;
   readonly unsettled: Set<Ask>;
-  readonly errorClasses: ErrorClasses;
+  readonly errorClasses: ErrorClasses<Ask>;
   /** Why the execution can't go on. The attempt fails with it. */
   broken: Error | undefined;
   /** A branch has failed with this error, and no code awaits that branch. */
