@@ -1,9 +1,11 @@
 /** Programs of another account use a server that has no tokens. Only root can start them. */
-import { execFile, spawnSync } from 'node:child_process';
+
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { freePort, root, runProgram, startTaskd } from '../../scripts/support/programs.js';
 import { startServer } from '../../src/embedded/embedded.js';
 import { temporaryFolder } from '../support/broker-node.js';
+import { poll } from '../support/poll.js';
 import { installPackage } from '../support/python.js';
 import t, { type Test } from '../support/tap.js';
 
@@ -168,3 +170,35 @@ t.test('a gateway without a secret token checks the account of an executor', nee
     t.match([call, metrics], isRefused ? [refusal, refusal] : [/"code":200/, /^200 /], `${flags} ${TASKD_XXL_TOKEN}`);
   }
 });
+
+const hasNamespaces = spawnSync('unshare', ['--map-root-user', 'true']).status === 0;
+
+t.test(
+  'an account that a user namespace does not map is refused, even if its uid is listed',
+  { skip: needs.skip || (!hasNamespaces && 'needs user namespaces') },
+  async (t) => {
+    const [listen, admin] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
+    const places = ['--listen', listen, '--admin-listen', admin, '--data', temporaryFolder(t), '--shards', '1'];
+    const program = [
+      process.execPath,
+      join(root, 'bin', 'taskd.cjs'),
+      'standalone',
+      ...places,
+      '--local-users',
+      '65534',
+    ];
+    const unmapped = spawnSync('unshare', ['--user', ...program], { encoding: 'utf8', timeout: 60_000 });
+    t.match(unmapped.stdout + unmapped.stderr, /can't tell its own account from others.*--security on/);
+    t.ok(unmapped.status);
+    const server = spawn('unshare', ['--map-root-user', ...program], { stdio: 'ignore' });
+    t.teardown(() => void server.kill('SIGKILL'));
+    const url = `http://${admin}/api/v1/apps`;
+    await poll(() =>
+      fetch(url).then(
+        ({ ok }) => ok,
+        () => false,
+      ),
+    );
+    t.match(await fetchAsOther([url]), [/^403 .*uid 65534, which the server's user namespace gives to every account/]);
+  },
+);

@@ -83,6 +83,9 @@ t.test('the rule', { skip: process.geteuid === undefined }, async (t) => {
     t.match(await users.refusal(ends), { codeName: 'UNAUTHENTICATED', message: /uid 70002: .*--local-users/ });
   }
   t.same(warnings, ['a local connection was refused'], 'one warning for each account');
+  const own = process.geteuid!();
+  const unmapped = new LocalUsers(async () => own, [own], silentLogger, own);
+  t.match(await unmapped.refusal(ends), { codeName: 'UNAUTHENTICATED', message: /user namespace.*--security on/ });
   owner = undefined;
   t.match(await users.refusal(ends), { codeName: 'UNAUTHENTICATED', message: /no process .* "all"/ });
   const failing = new LocalUsers(() => Promise.reject(new Error('EMFILE')), [], logger);
