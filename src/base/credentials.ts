@@ -1,11 +1,15 @@
 /**
- * Keeps credentials out of the errors that taskd stores. The errors of HTTP and database clients often contain the whole
+ * Keeps credentials out of the errors and log lines that taskd stores. The errors of HTTP and database clients often contain the whole
  * request, or the settings of their connection.
  */
 import { isPlain } from './objects.js';
 
-const secretName =
-  /(authorization|cookies?|password|passwd|passphrase|secret|credentials?|(api|access|private|secret)[-_]?key|(access|api|auth|bearer|id|refresh|security|session)[-_]?token|^auth|^_header)$/i;
+const secretEnd =
+  '(?:authorization|cookies?|password|passwd|passphrase|secret|credentials?|(?:api|access|private|secret)[-_]?key|(?:access|api|auth|bearer|id|refresh|security|session)[-_]?token)';
+const secretName = new RegExp(`(?:${secretEnd}|^auth|^_header)$`, 'i');
+/** A field with such a name and a quoted value, as in JSON or in what Node.js and Python print. */
+const secretField = new RegExp(`(${secretEnd}["']? ?[:=] ?b?(["']))(?:\\\\.|(?!\\2)[^\\\\\\n]){1,10000}(?=\\2)`, 'gi');
+const secretHeader = /(authorization: ?(?:basic|bearer|token) |-api-key: ?)[\w.~+/=-]+/gi;
 const headersName = /headers$/i;
 /** The headers by which code decides on a retry, or finds a request in another system's log. */
 const usefulHeader = /^(retry-after|content-type$|location$|(x-)?rate-?limit)|request-?id$/i;
@@ -37,6 +41,14 @@ export function withoutCredentials(key: string, value: unknown): unknown {
 /** Removes `user:password@` from the URLs in a text, and the values of parameters such as `api_key`. */
 export function withoutUrlSecrets(text: string): string {
   return text.replace(urlUser, '').replace(urlSecret, '$1[redacted]');
+}
+
+/**
+ * The redaction of a run's error text and of its log lines. It also finds secrets in fields and headers that were printed. The
+ * fields of an error's copy get only `withoutUrlSecrets`, because code decides by them.
+ */
+export function withoutPrintedSecrets(text: string): string {
+  return withoutUrlSecrets(text).replace(secretField, '$1[redacted]').replace(secretHeader, '$1[redacted]');
 }
 
 function usefulHeaders(headers: object): object {

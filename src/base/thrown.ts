@@ -1,7 +1,7 @@
 /** Formats thrown values. */
 
 import { inspect } from 'node:util';
-import { isError, withoutCredentials, withoutUrlSecrets } from './credentials.js';
+import { isError, withoutCredentials, withoutPrintedSecrets } from './credentials.js';
 import { isPlain, isRecord } from './objects.js';
 
 const causesMax = 5;
@@ -115,7 +115,7 @@ export function partsOfDescription(text: string): { own: string; nested: [path: 
 function describe(thrown: unknown, frames: number, lengthMax: number, seen: Set<unknown>, outer = ''): string {
   try {
     if (isError(thrown)) return describeError(thrown, frames, lengthMax, seen, outer);
-    if (typeof thrown === 'string' && thrown !== '') return withoutUrlSecrets(thrown).slice(0, lengthMax + 1);
+    if (typeof thrown === 'string' && thrown !== '') return withoutPrintedSecrets(thrown).slice(0, lengthMax + 1);
     return shown(thrown, lengthMax);
   } catch {
     return `a value of type ${typeof thrown} that can't be shown`;
@@ -126,7 +126,7 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
   if (seen.has(error)) return '[the same error again]';
   seen.add(error);
   const name = textOf(error, 'name') || 'Error';
-  const message = withoutUrlSecrets(textOf(error, 'message')).slice(0, lengthMax);
+  const message = withoutPrintedSecrets(textOf(error, 'message')).slice(0, lengthMax);
   const lines = [message === '' ? name : `${name}: ${message}`];
   const inner: readonly string[] = isSuppressedError(error) ? suppressedKeys : [];
   // Lists show only the first line, and the message of such an error is always the same.

@@ -8,6 +8,7 @@
  * After a first cancel, these 10 s are repeated while a step executes, so that the run undoes no work that is under way.
  */
 
+import { withoutPrintedSecrets } from '../../base/credentials.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { LoopSignals } from '../../link/watchdog/loop-signals.js';
 import { retryDelayMsMax } from '../../model/job-definition.js';
@@ -38,7 +39,7 @@ import {
 } from './report.js';
 import { Restart } from './restart.js';
 import { decideRetry, type RetryRule } from './retry-rule.js';
-import type { StopCause } from './run-error.js';
+import { errorTextMax, type StopCause } from './run-error.js';
 
 /** How long a processor may take to stop after its signal was aborted. After that, its attempt is reported anyway. */
 const stopGraceMs = 10_000;
@@ -217,6 +218,8 @@ export class AttemptRunner {
     attempt.scope.handler = undefined;
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
     attempt.timeout = undefined;
+    // The error of a command, of an HTTP call or of an executor has not passed `describeThrown`.
+    if (report.error) report.error = withoutPrintedSecrets(report.error).slice(0, errorTextMax);
     report.run = attempt.run;
     report.token = attempt.token;
     if (wasRunning) report.ranMs = Math.round(now - attempt.startedMs);

@@ -1,7 +1,7 @@
 /** Lets an HTTP worker compute the keys, the labels and the budgets of runs that lack them. See proto/preparations.proto. */
 
 import { z } from 'zod';
-import { withoutUrlSecrets } from '../../../base/credentials.js';
+import { withoutPrintedSecrets } from '../../../base/credentials.js';
 import { type Computable, computables, failureWarning } from '../../../model/lack-labels.js';
 import { payloadFields } from '../../../text/payload-fields.js';
 import { type Prepared, preparedValue } from '../../../worker/preparer.js';
@@ -62,7 +62,7 @@ function preparedBy(
   body: z.infer<typeof uncheckedAnswer>,
   warn: (setting: Computable, error: string) => void,
 ): Prepared {
-  if (body.refusal !== undefined) return { refusal: withoutUrlSecrets(body.refusal) };
+  if (body.refusal !== undefined) return { refusal: withoutPrintedSecrets(body.refusal) };
   const prepared: Prepared = {};
   for (const setting of computables) {
     let error = body.failures?.[setting];
@@ -73,7 +73,7 @@ function preparedBy(
       error = refusedItem(invalid).error.message;
       warn(setting, error);
     }
-    if (error !== undefined) (prepared.failures ??= []).push({ setting, error: withoutUrlSecrets(error) });
+    if (error !== undefined) (prepared.failures ??= []).push({ setting, error: withoutPrintedSecrets(error) });
   }
   return prepared;
 }

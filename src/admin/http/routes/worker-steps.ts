@@ -1,7 +1,7 @@
 /** The operations with which an HTTP worker stores the steps of its runs. */
 
 import { z } from 'zod';
-import { withoutUrlSecrets } from '../../../base/credentials.js';
+import { withoutPrintedSecrets } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { traceparentFormat, traceparentLength } from '../../../base/traceparent.js';
 import { budgetsMax } from '../../../model/budget-rules.js';
@@ -444,7 +444,7 @@ function waitRequest({
 }
 
 const errorText = (error: string): string =>
-  withoutUrlSecrets(error).slice(0, errorTextMax) || 'failed without a message';
+  withoutPrintedSecrets(error).slice(0, errorTextMax) || 'failed without a message';
 
 function invalidBody(remedy: string): HttpProblem {
   return new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
@@ -984,7 +984,7 @@ export const workerStepRoutes: readonly Route[] = [
     status: 204,
     handle: ({ workers, token, path, body }) =>
       workers.use(path['worker']!, token, async (worker) =>
-        worker.wake(body.leaseToken, body.busyMs, withoutUrlSecrets(body.warning ?? '')),
+        worker.wake(body.leaseToken, body.busyMs, withoutPrintedSecrets(body.warning ?? '')),
       ),
   }),
   route({

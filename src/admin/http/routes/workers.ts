@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { withoutUrlSecrets } from '../../../base/credentials.js';
+import { withoutPrintedSecrets } from '../../../base/credentials.js';
 import { definedFields } from '../../../base/options.js';
 import { aheadMsMax } from '../../../model/job-definition.js';
 import { jobSetOf, withSchedules } from '../../../model/job-set.js';
@@ -126,7 +126,7 @@ function endOf(body: ReportBody): HttpSuccess | HttpFailure {
   }
   if ((error ?? throttle) != null && result == null)
     return {
-      error: withoutUrlSecrets(error ?? '') || 'failed without a message',
+      error: withoutPrintedSecrets(error ?? '') || 'failed without a message',
       errorCopy: errorCopyOf(errorFields),
       ...((body.trail ?? body.failedStep) && { facts: { trail: body.trail, failedStep: body.failedStep } }),
       isFinal: final,

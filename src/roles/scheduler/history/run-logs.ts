@@ -7,6 +7,7 @@
  * Some records are also copied to the topic's last partition: see log-copies.ts.
  */
 
+import { withoutPrintedSecrets } from '../../../base/credentials.js';
 import { busy, ErrorCode, TaskdError } from '../../../base/errors.js';
 import { poolBytes } from '../../../base/pool-sizes.js';
 import type { Labels } from '../../../model/labels.js';
@@ -106,7 +107,10 @@ export class RunLogs {
     this.#queries = queries;
   }
 
-  /** Stores a worker's log lines, and answers once they are on disk. Ignores lines of runs that don't exist or are erased. */
+  /**
+   * Stores a worker's log lines without their secrets, and answers once they are on disk. Ignores lines of runs that don't exist
+   * or are erased.
+   */
   store(
     driver: ShardDriver,
     { parts }: taskd.StoreRunLogsRequest,
@@ -127,6 +131,7 @@ export class RunLogs {
       if (done !== undefined && !isFinal(run.state)) progress.push({ run: part.run, attempt: part.attempt, done });
       if (part.lines.length === 0) continue;
       part.output = part.progress = null;
+      for (const line of part.lines) if (line.text) line.text = withoutPrintedSecrets(line.text);
       const value = taskd.RunLogPart.encode(part).finish();
       if (value.length > 2 * logPartBytesMax) {
         const message = `a part has ${value.length} bytes of lines; at most ${2 * logPartBytesMax} are allowed`;
