@@ -175,6 +175,9 @@ const ofRunsAndJobs = {
   somePaused: 'paused: {processors|, }',
   unhealthy: '{error}',
   undelivered: 'its messages are not delivered',
+  serviceStopped:
+    'it gets no requests, because all its instances ({count}) are drained or disabled. To undo that: {command}',
+  servicesUnchecked: 'the services could not be checked',
   shardsUnchecked: 'the shards {shards|, } could not be checked',
   appsUnchecked: 'the apps could not be checked',
   groupsUnchecked: 'the consumer groups could not be checked',

@@ -110,6 +110,7 @@ export interface ClientNetwork extends SchedulerNetwork {
   /** For a check of the cluster's health. */
   readonly askServer: Ask;
   readonly registered: ListRegistered;
+  readonly stoppedServices: Registry['stoppedServices'];
   /** Retries for `retryMs` after timeouts and lost connections. */
   nodes(retryMs?: number): Promise<readonly NodeInfo[]>;
   /** Waits up to 5 seconds for pending records to be stored, then closes all connections. */
@@ -220,6 +221,8 @@ export class ClusterNetwork implements ClientNetwork {
     this.dialer.known.listed(instances);
     return instances;
   };
+
+  readonly stoppedServices: Registry['stoppedServices'] = (deadlineMs) => this.#discovery().stoppedServices(deadlineMs);
 
   async nodes(retryMs: number = lookupRetryMs): Promise<readonly NodeInfo[]> {
     const instances = await throughInterruptions(this.clock, retryMs, () => this.#discovery().list());

@@ -6,6 +6,8 @@ import type { OwnConnection } from '../net/rpc/caller.js';
 import type { ClientIdentity } from '../net/rpc/connection.js';
 import type { Connections } from '../net/rpc/connections.js';
 import { throughInterruptions } from '../net/rpc/interruptions.js';
+import type { taskd } from '../net/wire/generated/messages.js';
+import { listServices } from '../net/wire/methods.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -253,12 +255,23 @@ export class Registry {
 
   async #list(service: string, scope: WatchScope): Promise<readonly Instance[]> {
     const target = targetOf(service, scope);
+    const { instances } = await this.#ask((connection) => listFrom(connection, target));
+    return instances.map((each) => instanceFrom(each));
+  }
+
+  /** The services of all namespaces whose instances are all drained or disabled, up to one page. @internal */
+  async stoppedServices(deadlineMs: number): Promise<taskd.ServiceInfo.$Properties[]> {
+    const { message } = await this.#ask((each) => each.call(listServices, { onlyStopped: true }, { deadlineMs }));
+    return message.services.filter(({ stopped }) => stopped);
+  }
+
+  async #ask<T>(read: (connection: OwnConnection) => Promise<T>): Promise<T> {
     for (let tries = 1; ; tries++) {
       const connection = await this.#connection();
       try {
-        const { instances } = await listFrom(connection, target);
+        const answer = await read(connection);
         this.#session.heard(connection);
-        return instances.map((each) => instanceFrom(each));
+        return answer;
       } catch (error) {
         const isPassing = isTaskdError(error, ErrorCode.CONNECTION_LOST, ErrorCode.NOT_SENT, ErrorCode.DRAINING);
         const isElsewhere = isTaskdError(error) && error.retry === Retry.OTHER;

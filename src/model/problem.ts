@@ -11,6 +11,7 @@ export const problemKinds = [
   'failing',
   'undoFailing',
   'undoIncomplete',
+  'serviceStopped',
   'noWorker',
   'mismatch',
   'blocked',
@@ -68,6 +69,8 @@ export interface Problem {
   readonly group?: string;
   /** The topic that the group consumes. */
   readonly topic?: string;
+  /** The name of a service in the registry. */
+  readonly service?: string;
   /** The worker's id. */
   readonly worker?: string;
   /** The scheduler's node id. */

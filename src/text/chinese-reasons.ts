@@ -153,6 +153,8 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   somePaused: '已暂停：{processors|、}',
   unhealthy: '{error}',
   undelivered: '消息无法送达',
+  serviceStopped: '它的所有实例（{count} 个）都已排空或停用，因此收不到请求。要撤销，请执行：{command}',
+  servicesUnchecked: '无法检查各服务',
   shardsUnchecked: '无法检查分片 {shards|、}',
   appsUnchecked: '无法检查应用',
   groupsUnchecked: '无法检查消费者组',

@@ -27,6 +27,7 @@ const titles: Readonly<Record<ProblemKind, TextKey>> = {
   cannotFire: 'cannotFire',
   scheduleDiffers: 'scheduleDiffers',
   mismatch: 'mismatch',
+  serviceStopped: 'serviceStopped',
   mixedReleases: 'mixedReleases',
   slower: 'slowProcessor',
   budgetExhausted: 'budgetExhausted',
@@ -109,13 +110,15 @@ export function Attention(): VNode {
   );
 }
 
-function nameOf({ job, processor, budget, calendar, group, topic, receiver, server, worker, kind }: Problem): string {
+function nameOf(problem: Problem): string {
+  const { job, processor, budget, calendar, group, topic, service, receiver, server, worker, kind } = problem;
   if (group !== undefined) return `${group} · ${topic}`;
   return (
     job ??
     processor ??
     budget ??
     calendar ??
+    service ??
     receiver ??
     server ??
     worker ??
@@ -131,6 +134,7 @@ function linkOf(problem: Problem): string {
   const { kind, app = '', job = null, group, worker, runs: [run = null] = [], alarms } = problem;
   const backlog = backlogOf(problem);
   if (kind === 'unhealthy' || kind === 'unchecked') return linkTo(['servers']);
+  if (kind === 'serviceStopped') return linkTo(['name-servers']);
   if (kind === 'slower') return linkTo(['apps', app, 'tasks'], { sort: 'durationMedian' });
   if (kind === 'mixedReleases') return linkTo(['apps', app, 'workers']);
   if (kind === 'budgetExhausted') return linkTo(['apps', app, 'budgets']);

@@ -1,6 +1,8 @@
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import type { OwnReason } from '../../base/reason-sentences.js';
+import { shellWord } from '../../base/shell-word.js';
 import { thrownMessage } from '../../base/thrown.js';
+import { defaultNamespace } from '../../discovery/instance.js';
 import { Deadline } from '../../link/deadline.js';
 import { isRefusal } from '../../link/health/broker-health.js';
 import { askServers, judgeHealth } from '../../link/health/cluster-health.js';
@@ -30,7 +32,7 @@ interface Part {
   readonly omitted?: number;
 }
 
-/** Lists what needs attention: in the cluster, and in its apps, jobs and consumer groups. */
+/** Lists what needs attention: in the cluster, and in its apps, jobs, consumer groups and services. */
 export class Problems {
   readonly #network: ClientNetwork;
   readonly #schedulers: Schedulers;
@@ -49,6 +51,7 @@ export class Problems {
     const health = await this.#health();
     const deadline = (): Deadline => new Deadline(this.#network.clock, sourceMs);
     const parts: Part[] = await Promise.all([
+      this.#services().catch(unchecked({ code: 'servicesUnchecked' })),
       ...(health.hasBroker ? [this.#groups(deadline()).catch(unchecked({ code: 'groupsUnchecked' }))] : []),
       ...(health.hasScheduler
         ? [
@@ -83,6 +86,12 @@ export class Problems {
       hasBroker: servers.brokers.length > 0,
       hasScheduler: servers.schedulers.length > 0,
     };
+  }
+
+  /** The check of the health covers taskd's own services. */
+  async #services(): Promise<Part> {
+    const stopped = await this.#network.stoppedServices(sourceMs);
+    return { problems: stopped.filter(({ service }) => !service!.startsWith('taskd.')).map(stoppedProblem) };
   }
 
   async #groups(deadline: Deadline): Promise<Part> {
@@ -124,8 +133,21 @@ export class Problems {
   }
 }
 
-const subjectOf = ({ app, job, processor, budget, calendar, group, topic, worker }: Problem): string =>
-  [app, job, processor, budget, calendar, group, topic, worker].join('\0');
+function stoppedProblem({ namespace, group, service, instances, stopped }: taskd.ServiceInfo.$Properties): Problem {
+  const scope = [
+    ...(namespace === defaultNamespace ? [] : ['--namespace', namespace!]),
+    ...(group ? ['--group', group] : []),
+  ];
+  const command = ['taskctl', 'ns', 'enable', service!, stopped!, ...scope].map(shellWord).join(' ');
+  return {
+    kind: 'serviceStopped',
+    service: service!,
+    ...worded({ code: 'serviceStopped', count: instances!, command }),
+  };
+}
+
+const subjectOf = ({ app, job, processor, budget, calendar, group, topic, service, worker }: Problem): string =>
+  [app, job, processor, budget, calendar, group, topic, service, worker].join('\0');
 
 /** Most urgent first. The order doesn't depend on numbers or times, so entries stay in place. */
 function sorted(problems: readonly Problem[]): Problem[] {

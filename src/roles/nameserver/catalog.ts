@@ -73,13 +73,14 @@ export class Catalog {
     return [...found].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, each]) => each);
   }
 
-  /** Counts a service's instances as clients see them: a draining or disabled one isn't healthy. */
-  count({ namespace, group, service }: ServiceName): ServiceInfo {
-    let healthy = 0;
+  /** Counts a service's instances as clients see them: a draining or disabled one isn't healthy. `stopped` is as in the protocol. */
+  count({ namespace, group, service }: ServiceName): ServiceInfo & { readonly stopped: string } {
     const ids = this.ids(namespace, group, service);
-    for (const id of ids) if (this.find(namespace, group, service, id)?.health === 'up') healthy++;
+    const healths = ids.map((id) => this.find(namespace, group, service, id)?.health);
+    const healthy = healths.filter((each) => each === 'up').length;
+    const stopped = (healths.every((each) => each === 'draining' || each === 'disabled') && ids[0]) || '';
     const isProtected = this.#core.isProtected(namespace, group, service);
-    return { namespace, group, service, instances: ids.length, healthy, isProtected };
+    return { namespace, group, service, instances: ids.length, healthy, isProtected, stopped };
   }
 }
 

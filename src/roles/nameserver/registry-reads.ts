@@ -84,7 +84,7 @@ export class RegistryReads {
       if (after !== '' && key <= after) continue;
       if (services.length === this.#rowsMax) return { services, state, next: keyOfService(services.at(-1)!) };
       const { isProtected, ...rest } = this.#catalog.count(each);
-      services.push({ ...rest, protected: isProtected });
+      if (rest.stopped !== '' || !request.onlyStopped) services.push({ ...rest, protected: isProtected });
     }
     return { services, state, next: '' };
   }

@@ -49,6 +49,7 @@ export class FakeNetwork implements ClientNetwork {
   }
 
   readonly registered: ClientNetwork['registered'] = () => Promise.resolve([]);
+  readonly stoppedServices: ClientNetwork['stoppedServices'] = () => Promise.resolve([]);
   readonly askServer: ClientNetwork['askServer'] = async (address, method, request) =>
     (await this.callerTo(address).call(method, request)).message;
 

@@ -1,9 +1,14 @@
 /** The list of problems and its alarms, on whole clusters in simulated time. */
+
 import { TaskdClient } from '../../../src/client/client.js';
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.js';
+import { Discovery } from '../../../src/discovery/discovery.js';
 import type { AlarmMessage, AlarmOutlet, AlarmRule } from '../../../src/model/alarm-rules.js';
 import type { Problem } from '../../../src/model/problem.js';
 import { deadTopicNames } from '../../../src/model/retry-ladder.js';
+import { Connections } from '../../../src/net/rpc/connections.js';
+import { taskd } from '../../../src/net/wire/generated/messages.js';
+import { setOverride } from '../../../src/net/wire/methods.js';
 import { roleNames } from '../../../src/server/role-names.js';
 import type { RolesOptions } from '../../../src/server/roles.js';
 import { NonRetryable, Worker, type WorkerOptions } from '../../../src/worker/worker.js';
@@ -264,6 +269,34 @@ t.test('only a group that stands still is stuck: not one that is idle, slow, or 
   void read('slow', 'old', 'earliest').run(() => pause(20_000));
   void read('hung', 'old', 'earliest').run(({ partition }) => (partition === 1 ? pause(10 * minuteMs) : undefined));
   t.match(await cluster.problems(100_000), [{ group: 'hung', topic: 'old', reason: { code: 'groupStuck', lag: 1 } }]);
+});
+
+t.test('a service is a problem while all its instances are drained or disabled, also if they are new', async (t) => {
+  const cluster = new Cluster(['a']);
+  const common = { servers: [cluster.addressOf('a')], runtime: cluster.client };
+  const scope = { namespace: 'shop', group: 'blue&team', service: 'orders' };
+  const register = async (instanceId: string, port: number): Promise<Discovery> => {
+    const discovery = new Discovery(common);
+    await cluster.finish(
+      discovery.registry.register({ ...scope, instanceId, addresses: [{ host: 'b', port }] }).registered,
+    );
+    return discovery;
+  };
+  const connections = new Connections(cluster.client, { clientId: 'test', kind: 'client' });
+  const set = (instanceId: string, mode: taskd.OverrideMode) =>
+    cluster.finish(connections.to(common.servers[0]!).call(setOverride, { ...scope, instanceId, mode }));
+  await cluster.run(5_000);
+  const retired = await register('orders-1', 1);
+  await register('orders-2', 2);
+  await set('orders-1', taskd.OverrideMode.OVERRIDE_DRAINING);
+  t.same(await cluster.problems(minuteMs), []);
+  await set('orders-2', taskd.OverrideMode.OVERRIDE_DISABLED);
+  await cluster.finish(retired.close());
+  await register('orders-1', 3);
+  const text = /all its instances \(2\).*: taskctl ns enable orders orders-1 --namespace shop --group 'blue&team'$/;
+  t.match(await cluster.problems(1_000), [{ kind: 'serviceStopped', service: 'orders', text }]);
+  await set('orders-1', taskd.OverrideMode.OVERRIDE_ENABLED);
+  t.same(await cluster.problems(1_000), []);
 });
 
 t.test('a cluster without a scheduler is in order, and one that has lost its scheduler says so', async (t) => {

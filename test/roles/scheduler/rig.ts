@@ -177,6 +177,7 @@ export class Rig {
       },
       askServer: () => Promise.reject(new Error('no server is registered')),
       registered: async () => [],
+      stoppedServices: async () => [],
       nodes: () => Promise.resolve([]),
       close: () => Promise.resolve(),
     };

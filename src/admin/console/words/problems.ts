@@ -17,6 +17,7 @@ export const problems = {
   unsent: ['Not sent yet', '待发送'],
   noError: ['No error', '正常'],
   sendTrial: ['Send a test message', '发送测试消息'],
+  serviceStopped: ['Service out of use', '服务已停用'],
   failingReceiver: ['Alarms not delivered', '告警无法送达'],
   attention: ['Needs attention', '需要关注'],
   trouble: ['Problem', '问题'],

@@ -14,7 +14,7 @@ const name = text.optional();
 const problem = namedObject('Problem', {
   kind: namedEnum('ProblemKind', [...problemKinds]),
   ...{ app: name, job: name, processor: name, budget: name, calendar: name, group: name, topic: name },
-  ...{ worker: name, server: name, receiver: name },
+  ...{ service: name, worker: name, server: name, receiver: name },
   runs: z.array(text).optional().describe('The ids of the runs that show the problem, newest first'),
   since: time
     .optional()

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
+import { shellWord } from '../../../base/shell-word.js';
 import { parseKey } from '../../../text/job-settings.js';
-import { shellWord } from '../../../text/shell-word.js';
 import { parseChoice } from '../../../text/typed-text.js';
 import { ExitCode } from '../../exit-codes.js';
 import { crontabText, type ExportOptions, exportJob } from '../crontab/crontab-export.js';

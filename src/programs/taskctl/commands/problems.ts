@@ -39,13 +39,13 @@ Examples:
 }
 
 function lineOf(problem: Problem): string {
-  const { kind, receiver, runs: [run, ...others] = [], text, error, backlog, alarms } = problem;
+  const { kind, service, receiver, runs: [run, ...others] = [], text, error, backlog, alarms } = problem;
   const notes = [
     // The text of `blocked` names its run.
     run && kind !== 'blocked' && `run ${run}${others.length > 0 ? ` and ${others.length} more` : ''}`,
     backlog && `${backlog.ready} waiting, the oldest for ${duration(backlog.waitMs)}`,
     alarms && `${alarms} alarms`,
   ].filter(Boolean);
-  const subject = receiver ? `receiver ${receiver}` : subjectOf(problem);
+  const subject = receiver ? `receiver ${receiver}` : service ? `service ${service}` : subjectOf(problem);
   return [subject, notes.length > 0 ? `${text} (${notes.join('; ')})` : text, error].filter(Boolean).join(': ');
 }

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
 import { foundRunJson } from '../../../admin/operations/runs.js';
 import { definedFields } from '../../../base/options.js';
+import { shellWord } from '../../../base/shell-word.js';
 import type { CountBy, FoundRun, RunConditions } from '../../../client/client.js';
 import { historyPageMax } from '../../../model/history-limits.js';
 import { runStates } from '../../../model/run.js';
 import { countedFields } from '../../../model/run-tally.js';
 import { counted, parseCount, parseDuration } from '../../../text/quantities.js';
-import { shellWord } from '../../../text/shell-word.js';
 import { pastDistance } from '../../../text/shown-instants.js';
 import { parseChoice } from '../../../text/typed-text.js';
 import { appName } from '../new-names.js';

@@ -1,7 +1,7 @@
 /** Converts crontabs. Each line that has a command becomes a job, plus a script that the job runs. */
 import { createHash } from 'node:crypto';
 import { basename, dirname, join, resolve } from 'node:path';
-import { shellWord } from '../../../text/shell-word.js';
+import { shellWord } from '../../../base/shell-word.js';
 import { planCron } from '../../../timer/cron-plan.js';
 import { readZone } from '../../../timer/zone-names.js';
 import { type Conversion, Draft } from '../import/draft.js';

@@ -2,10 +2,10 @@
 
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { shellWord } from '../../../base/shell-word.js';
 import type { Job } from '../../../model/job.js';
 import { encodingOf } from '../../../text/encoding.js';
 import { InputError } from '../../../text/input-error.js';
-import { shellWord } from '../../../text/shell-word.js';
 import { decodeText, inputName, readFileBytes } from '../../../text/text-file.js';
 import { definitionOf } from '../apply-jobs.js';
 import type { Conversion, Draft } from '../import/draft.js';

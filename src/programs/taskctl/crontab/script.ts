@@ -1,5 +1,5 @@
 /** Generates a shell script that runs one crontab line the way cron would. */
-import { shellWord } from '../../../text/shell-word.js';
+import { shellWord } from '../../../base/shell-word.js';
 import type { Entry } from './entries.js';
 import { startsBackground } from './shell-text.js';
 

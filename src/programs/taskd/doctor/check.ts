@@ -2,7 +2,7 @@
  * Types and helpers for the checks of `taskd doctor`. A check is a pure function of the values read from the machine
  * (`Readings`) and the expected workload (`Load`).
  */
-import { shellWord } from '../../../text/shell-word.js';
+import { shellWord } from '../../../base/shell-word.js';
 import type { Load, Readings, SysctlName } from './readings.js';
 
 /**

@@ -1,10 +1,10 @@
 /** Checks the data folder, its disk, and the kernel's limits for unwritten data. */
 
 import { writeGroupBytesMax } from '../../../base/limits.js';
+import { shellWord } from '../../../base/shell-word.js';
 import { brokersName } from '../../../storage/log/data-folder.js';
 import { defaultMinFreeBytes } from '../../../storage/log/min-free.js';
 import { byteSize, duration } from '../../../text/quantities.js';
-import { shellWord } from '../../../text/shell-word.js';
 import { type Check, count, counted, fix, note, ok, type Result, sysctl, unavailable } from './check.js';
 import type { DiskProblem, DiskReading, Load } from './readings.js';
 

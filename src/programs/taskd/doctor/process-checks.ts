@@ -1,8 +1,8 @@
 /** Checks file descriptors, the clock, and the limits of the process's cgroups. */
 
+import { shellWord } from '../../../base/shell-word.js';
 import type { Cgroup } from '../../../runtime/cgroups.js';
 import { byteSize, duration } from '../../../text/quantities.js';
-import { shellWord } from '../../../text/shell-word.js';
 import { type Check, count, counted, fix, note, ok, type Remedy, type Result, sysctl, unavailable } from './check.js';
 import { memoryCheck } from './memory-check.js';
 import type { CpuCgroup, Load, MemoryCgroup, PidsCgroup } from './readings.js';

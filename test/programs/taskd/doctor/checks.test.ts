@@ -1,5 +1,6 @@
 /** Tests the checks and the report with substituted readings. test/e2e/doctor.long.test.ts uses the real kernel. */
 
+import { shellWord } from '../../../../src/base/shell-word.js';
 import type {
   CpuCgroup,
   DiskReading,
@@ -11,7 +12,6 @@ import type {
   TcpSocket,
 } from '../../../../src/programs/taskd/doctor/readings.js';
 import { diagnose, type Finding, reportJson, reportText } from '../../../../src/programs/taskd/doctor/report.js';
-import { shellWord } from '../../../../src/text/shell-word.js';
 import t, { type Test } from '../../../support/tap.js';
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
