@@ -7,6 +7,7 @@ import { invalid, isTaskdError, TaskdError } from '../base/errors.js';
 import { isRecord } from '../base/objects.js';
 import { checkOptions, isBytes, type OptionNames, shown } from '../base/options.js';
 import type { Duration, Time } from '../base/time-options.js';
+import { checksumOfGiven, withChecksum } from './arguments-checksum.js';
 import { withCompleted } from './completed-payload.js';
 import type { Debounce } from './debounce.js';
 import type { JobAbout } from './job-about.js';
@@ -26,6 +27,7 @@ import {
   decodePayload,
   encodePayload,
   forSchema,
+  isJson,
   jsonNote,
   type PayloadFormat,
   withClasses,
@@ -316,6 +318,8 @@ function workOf(
 ): Fields | Promise<Fields> {
   const { processor, isComputed, classes } = partsOf(task);
   const schema = processor['schema'] as StandardSchema | undefined;
+  if (kind === 'run' && !isJson(base) && args !== undefined)
+    settings = withChecksum({ ...settings }, () => checksumOfGiven(args));
   // Object spread with a further field is several times slower.
   if (schema === undefined && !isComputed) {
     return Object.assign({}, settings, { arguments: classes ? encodeArguments(task, args, base) : args });
@@ -336,8 +340,12 @@ function workOf(
   }
   const refusal = (problem: string): Error =>
     invalid(`task "${task.name}": ${problem}${jsonNote(args, formatOf(task, base))}`);
+  const complete = (parsed: unknown, payload: Uint8Array): Fields => {
+    const work = finish(parsed, payload);
+    return payload === bytes || !isJson(base) ? work : withChecksum(work, () => checksumOfGiven(bytes));
+  };
   // The schema checks what the worker will get.
-  return withCompleted({ schema, bytes, format, what, isJob: kind === 'job' }, finish, refusal);
+  return withCompleted({ schema, bytes, format, what, isJob: kind === 'job' }, complete, refusal);
 }
 
 /** Returns a payload that may be given as arguments again. @internal */

@@ -13,6 +13,7 @@ import type { Duration, InMs, Time } from '../base/time-options.js';
 import { dayMs } from '../base/typed-numbers.js';
 import { taskd } from '../net/wire/generated/messages.js';
 import type { Clock } from '../runtime/clock.js';
+import { argumentsChecksum } from './arguments-checksum.js';
 import { addDebounce, type Debounce } from './debounce.js';
 import { checkedAbout, type JobAbout } from './job-about.js';
 import { newNameProblem } from './name-rules.js';
@@ -419,6 +420,7 @@ export function runSubmit(
     idempotencyKey: checkedIdempotencyKey(submission),
     idempotencyMs: submission.idempotencyKey === undefined ? 0 : (submission.idempotencyMs ?? dayMs),
     followsTask: true,
+    argumentsChecksum: submission.idempotencyKey === undefined ? null : argumentsChecksum(submission, format),
   };
   if (submission.debounce !== undefined) addDebounce(record, submission.debounce);
   return record;

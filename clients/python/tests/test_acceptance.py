@@ -222,3 +222,18 @@ def test_a_server_keeps_what_was_accepted(client: taskd.Client, worker: taskd.Wo
     client.signal(run_id, "slot", SLOT)
     with worker:
         assert remind.result(run_id, timeout=60)
+
+
+def test_generated_defaults_leave_a_submit_a_repeat_of_a_cancelled_run(
+    client: taskd.Client, worker: taskd.Worker
+) -> None:
+    @worker.task(idempotency_key="k")
+    def ship(_: taskd.Context, order: Order) -> None: ...
+
+    first = client.submit(ship, {"order": {"lines": [{}]}})
+    client.cancel(first)
+    assert client.submit(ship, {"order": {"lines": [{}]}}) == first
+    with pytest.raises(taskd.Conflict, match=f"cancelled run {first} "):
+        client.submit(ship, {"order": {"lines": []}})
+    client.cancel(first, free_key=True)
+    assert client.submit(ship, {"order": {"lines": []}}) != first

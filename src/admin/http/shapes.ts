@@ -118,6 +118,7 @@ const oneOffShape = {
 export interface SubmissionBody extends OneOffBody {
   readonly debounce?: Debounce | undefined;
   readonly overlap?: (typeof submissionOverlap.choices)[number] | undefined;
+  readonly argumentsChecksum?: number | undefined;
   readonly runAt?: string | undefined;
   readonly delayMs?: number | undefined;
 }
@@ -126,6 +127,13 @@ const submissionShape = namedObject('Submission', {
   ...oneOffShape,
   runAt: instant.optional().describe('Earliest start. Default: now'),
   delayMs: z.int().optional().describe('Delay before the start, instead of runAt'),
+  argumentsChecksum: z
+    .uint32()
+    .optional()
+    .describe(
+      'For a library that adds generated defaults to the arguments: the CRC-32 of their JSON without those. ' +
+        "It tells a repeat from another submit with a cancelled run's idempotency key",
+    ),
   overlap: runOverlap,
   debounce: namedObject('Debounce', {
     key: text.describe('Each processor of the app has its own keys'),
@@ -174,12 +182,13 @@ export const taskSettings: z.ZodRawShape = {
     .describe('As in a submission. It has no key if that is computed'),
 };
 
-export interface ChildBody extends Omit<SubmissionBody, 'idempotencyKey' | 'idempotencyMs' | 'debounce'> {
+export interface ChildBody
+  extends Omit<SubmissionBody, 'idempotencyKey' | 'idempotencyMs' | 'argumentsChecksum' | 'debounce'> {
   readonly app?: string | undefined;
 }
 
 export const childSubmission: z.ZodType<ChildBody> = submissionShape
-  .omit({ idempotencyKey: true, idempotencyMs: true, debounce: true })
+  .omit({ idempotencyKey: true, idempotencyMs: true, argumentsChecksum: true, debounce: true })
   .extend({
     app: text.optional().describe("The child's app. Default: the parent's"),
     overlap: z.literal('cancel-previous').optional().describe("As in a submission. A child can't be skipped"),

@@ -1,5 +1,6 @@
 /** Submits runs that are given as JSON, for the HTTP API and for `taskctl runs submit-many`. */
 import { outcomesOf } from '../../client/jobs/submit-outcomes.js';
+import { withChecksum } from '../../model/arguments-checksum.js';
 import type { Submission } from '../../model/job-definition.js';
 import type { Submitted } from '../../model/run.js';
 import type { ControlClient } from '../operations/control-client.js';
@@ -9,12 +10,14 @@ import { workOf } from './work-body.js';
 
 export type SubmitOutcome = Submitted | Refused;
 
-export function submissionOf({ processor, runAt, ...settings }: SubmissionBody, traceparent?: string): Submission {
+export function submissionOf(body: SubmissionBody, traceparent?: string): Submission {
+  const { processor, runAt, argumentsChecksum, ...settings } = body;
   const runAtMs = runAt === undefined ? undefined : Date.parse(runAt);
   // A caller that has the task has given the run its idempotency key, or none.
   if (settings.fromTask != null && !settings.idempotencyKey)
     settings.switchedOff = [...(settings.switchedOff ?? []), 'idempotencyKey'];
-  return { ...workOf({ ...settings, runAtMs, traceparent }), processor };
+  const work = { ...workOf({ ...settings, runAtMs, traceparent }), processor };
+  return argumentsChecksum === undefined ? work : withChecksum(work, () => argumentsChecksum);
 }
 
 /** Returns an outcome for each item. `bodyOf` returns an item's JSON value. If it throws, only that item fails. */

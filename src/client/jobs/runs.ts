@@ -1,4 +1,5 @@
 import { type AbortOptions, abortable, abortableIterator, checkSignal } from '../../base/abortable.js';
+import { crc32 } from '../../base/crc32.js';
 import { ErrorCode, invalid, TaskdError, unlessNotFound } from '../../base/errors.js';
 import { checkBoolean, checkInteger, countLimit } from '../../base/option-values.js';
 import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../../base/options.js';
@@ -131,6 +132,11 @@ export interface CancelOptions {
    * cuts off the compensation in its `catch`.
    */
   readonly force?: boolean | undefined;
+  /**
+   * Frees the run's idempotency key at once, so that the next submit with it creates a run. This also works for a run that is
+   * already CANCELLED. Default: the run keeps its key.
+   */
+  readonly freeKey?: boolean | undefined;
 }
 
 /** The options of `runs.parts`. */
@@ -139,7 +145,7 @@ export interface PartsOptions extends AbortOptions {
   readonly from?: number;
 }
 
-const cancelNames: OptionNames<CancelOptions> = { force: true };
+const cancelNames: OptionNames<CancelOptions> = { force: true, freeKey: true };
 const resultNames: OptionNames<ResultOptions> = { timeoutMs: true, signal: true };
 const askNames = { ...signalNames, ...replyNames };
 const partsNames: OptionNames<PartsOptions> = { from: true, signal: true };
@@ -373,7 +379,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const record = this.#recordOf(submission, items.length);
     const { format } = this.#sources;
     const encoded = Array.from(checked, (item, i) => encodePayload(item, `the arguments of item ${i}`, format));
-    if (record.idempotencyKey) record.itemsDigest = itemsDigest(items, given.length > 0 ? given : encoded, format);
+    if (record.idempotencyKey) {
+      record.itemsDigest = itemsDigest(items, given.length > 0 ? given : encoded, format);
+      record.argumentsChecksum = crc32(record.itemsDigest);
+    }
     return this.#submitter.map(appName, record, encoded);
   }
 
@@ -525,7 +534,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Cancels a run. A waiting run ends immediately. If the run is executing, its processor's signal is aborted, but the
    * run may still succeed. Resolves once the scheduler has handled the request. Rejects with NOT_FOUND, or with
-   * CONFLICT if the run had already ended.
+   * CONFLICT if the run had already ended, unless it was cancelled and you give `freeKey`.
    *
    * A run that has stored steps cancels its children, and is CANCELLING while it undoes its steps. Only `force: true` skips
    * that. A second cancel changes nothing.
@@ -533,8 +542,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async cancel(id: string, options: CancelOptions = {}): Promise<Run> {
     checkOptions(options, 'runs.cancel', cancelNames);
     checkBoolean(options.force, 'force');
-    return this.cancelIn(id, undefined, options.force).catch(async (error: unknown) =>
-      this.cancelIn(await firstRunAfter(this.#sources, id, error), undefined, options.force),
+    checkBoolean(options.freeKey, 'freeKey');
+    return this.cancelIn(id, undefined, options).catch(async (error: unknown) =>
+      this.cancelIn(await firstRunAfter(this.#sources, id, error), undefined, options),
     );
   }
 
@@ -542,24 +552,37 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Like `cancel`, but also rejects with CONFLICT if `states` is given and the run is in none of them.
    * @internal
    */
-  async cancelIn(id: string, states?: readonly RunState[], force?: boolean): Promise<Run> {
+  async cancelIn(
+    id: string,
+    states?: readonly RunState[],
+    { force, freeKey = false }: CancelOptions = {},
+  ): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const deadline = this.#schedulers.changeDeadline();
     const storing = this.#schedulers.current(async () => {
       const { app: appName, state } = await needing('submit', this.#findWithoutValues(id, deadline));
-      if (finalStates.has(state)) {
+      const ended = freeKey && state === 'CANCELLED' ? await this.find(id, deadline) : undefined;
+      const onlyFrees = ended !== undefined && ended.duplicateOf === undefined;
+      if (finalStates.has(state) && !onlyFrees) {
         const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);
       }
       if (states?.includes(state) === false) throw new TaskdError(ErrorCode.CONFLICT, `run ${id} is ${state} now`);
       const app = await this.#schedulers.app(appName, { deadline });
-      const value = taskd.RunCancel.encode({ run, force: force ?? null }).finish();
-      const stored = await this.#log.append({ ...app, shard }, taskd.RecordType.RUN_CANCEL, value, deadline);
-      return { stored, jobsTopicId: app.jobsTopicId };
+      const [type, message] = onlyFrees
+        ? [taskd.RecordType.KEYS_FREE, taskd.KeysFree.encode({ appId: app.appId, run })]
+        : [taskd.RecordType.RUN_CANCEL, taskd.RunCancel.encode({ run, force: force ?? null, freeKey })];
+      const stored = await this.#log.append({ ...app, shard }, type, message.finish(), deadline);
+      return { stored, jobsTopicId: app.jobsTopicId, ended };
     }, deadline);
-    const { stored, jobsTopicId } = await this.#schedulers.command(storing);
+    const { stored, jobsTopicId, ended } = await this.#schedulers.command(storing);
     const request = { shard, run, atLeast: stored.offset, jobsTopicId };
     const what = `the cancellation of run ${id}`;
+    if (ended !== undefined) {
+      // The run may be only in the history.
+      await unlessNotFound(this.#schedulers.confirm(what, request, stored, getRun, request, deadline));
+      return ended;
+    }
     const answer = await this.#schedulers.confirm(what, request, stored, getRun, request, deadline);
     return runOf(answer.run as taskd.RunView);
   }

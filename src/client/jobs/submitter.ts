@@ -403,7 +403,7 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   const policy = record.policy && encodeBriefly(taskd.RunPolicy, record.policy);
   const key = record.idempotencyKey ?? '';
   const textBytes = textBytesMax(processor) + textBytesMax(traceparent) + textBytesMax(artifact) + textBytesMax(key);
-  fields.begin(14 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0) + (policy?.pos ?? 0));
+  fields.begin(15 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0) + (policy?.pos ?? 0));
   fields.number(0x08, appId);
   fields.text(0x12, processor);
   if (given) fields.bytes(0x1a, given);
@@ -418,5 +418,6 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   fields.text(0x62, key);
   if (key !== '' && record.idempotencyMs != null) fields.optional(0x68, record.idempotencyMs);
   if (record.followsTask) fields.number(0x88, 1);
+  if (record.argumentsChecksum != null) fields.optional(0x910, record.argumentsChecksum);
   return fields.finish();
 }

@@ -101,9 +101,10 @@ export class OutboxLink {
     } catch {
       throw invalid("the column submission can't be decoded: delete the row, and add rows only with outbox.submit");
     }
-    // For the deadlines, which may come from the task.
-    record.outboxRow = { lateMs: Math.max(0, ageMs - (record.delayMs ?? 0)) };
-    if (record.delayMs) record.delayMs = Math.max(0, record.delayMs - ageMs);
+    const waitedMs = Math.min(ageMs, record.delayMs ?? 0);
+    // The deadlines, which may come from the task, count from `lateMs` earlier.
+    record.outboxRow = { lateMs: ageMs - waitedMs, waitedMs };
+    if (record.delayMs) record.delayMs -= waitedMs;
     return needsArtifact(record) ? this.#payloads.stored(app, record) : record;
   }
 }

@@ -27,7 +27,7 @@ export function itemsDigest(
 }
 
 /** JSON that also shows the content of bigints, maps and sets. Undefined if the value has no JSON form. */
-function comparableJson(value: unknown): Uint8Array | undefined {
+export function comparableJson(value: unknown): Uint8Array | undefined {
   try {
     const text = JSON.stringify(value, (_, each: unknown) => {
       if (typeof each === 'bigint') return `${each}n`;

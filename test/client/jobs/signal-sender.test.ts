@@ -69,7 +69,7 @@ t.test('client.signal starts the run once, and only runs.signal is in the audit 
     t.match((await client.audit.list({ app: 'a' })).entries, [{ action: 'run.signal' }]);
     await client.runs.cancel(id);
     t.match(await client.runs.get(id), { unreadSignals: 3 });
-    await t.rejects(client.signal(cart, user, 'add', 3), { code: CONFLICT, message: /ended as CANCELLED/ });
+    await t.rejects(client.signal(cart, user, 'add', 3), { code: CONFLICT, message: /cancelled run/ });
   }),
 );
 

@@ -163,6 +163,8 @@ class Payload:
     unannotated: Unannotated = "json"
     memo: Memo = dataclasses.field(default_factory=dict, compare=False, repr=False)
     """Shared with the payloads of its members."""
+    given: Payload | None = dataclasses.field(default=None, compare=False, repr=False)
+    """What the caller has given, if this payload also has generated fields."""
 
     @staticmethod
     def of(fields: Mapping[str, Any], name: str) -> Payload:

@@ -1,6 +1,7 @@
 """Makes the payload for a receiver whose types the sender knows, by trying the receiver's conversion."""
 
 import contextlib
+import dataclasses
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -63,12 +64,12 @@ def carried(
             if (full := completed(value, arrived, again, arrived)) is not value:
                 kept = tried(pack(full, field, purpose))[1]
                 full = pack(completed(value, arrived, again, kept), field, purpose)
-                payload, (converted, arrived) = full, tried(full)
+                payload, (converted, arrived) = dataclasses.replace(full, given=payload), tried(full)
     if omits_unset and "'unset'" in repr(payload.types):
         short = payload.without_unset()
         with contextlib.suppress(Exception):  # A receiver without the class needs all fields.
             if is_same(tried(short)[1], arrived):
-                payload = short
+                payload = dataclasses.replace(short, given=payload.given)
     return payload, converted
 
 

@@ -1,5 +1,6 @@
 """Splits the runs of `submit_many` into requests, and collects their outcomes."""
 
+import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, cast
 
@@ -7,6 +8,7 @@ from ._errors import Conflict, InvalidRequest, NotAllowed, NotFound, OutcomeUnkn
 from ._http import Request, path_of
 from ._model import Json, RunOptions, encode, run_fields_of
 from ._own_duplicate import warn_of_own_duplicate
+from ._payloads import Payload
 from ._submittable import Submittable
 
 _RUNS_MAX = 2_000
@@ -66,7 +68,11 @@ class SubmitManyFailed(TaskdError):
 def body_of(run: Submission, app: str | None = None) -> Json:
     if not isinstance(run, Mapping):
         raise InvalidRequest(f'a {type(run).__name__} is no submission: pass {{"processor": …, "arguments": …}}')
-    return {"arguments": None, **run_fields_of(run, app)}
+    body = {"arguments": None, **run_fields_of(run, app)}
+    arguments = run.get("arguments")
+    if body.get("idempotencyKey") and isinstance(arguments, Payload) and arguments.given is not None:
+        body["argumentsChecksum"] = zlib.crc32(encode(arguments.given.json))
+    return body
 
 
 class ManySubmissions:

@@ -77,6 +77,7 @@ const cancelBody = z.preprocess(
       .boolean()
       .optional()
       .describe('Skip the undoing of its steps. A second cancel without this changes nothing'),
+    freeKey: z.boolean().optional().describe('Free its idempotency key for a new run, also if it is already cancelled'),
   }).optional(),
 );
 

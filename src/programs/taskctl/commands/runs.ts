@@ -242,7 +242,7 @@ function addCatchUp(runs: Command, withSession: WithSession): void {
 
 const cancellable: readonly RunState[] = ['SCHEDULED', 'READY', 'RUNNING', 'RETRY_WAIT'];
 
-type CancelFlags = KeyFlags & RunFilterFlags & BulkFlags & { readonly force?: boolean };
+type CancelFlags = KeyFlags & RunFilterFlags & BulkFlags & { readonly force?: boolean; readonly freeKey?: true };
 
 function addCancel(runs: Command, withSession: WithSession): void {
   const cancel = runs
@@ -252,7 +252,8 @@ function addCancel(runs: Command, withSession: WithSession): void {
     .option('--app <name>', 'all unfinished runs of this app that match the filters, instead of an id')
     .option('--idempotency-key <key>', 'with --app: the one run that has this key', parseKey)
     .option('--force', 'end the run without undoing its steps any further')
-    .option('--no-force', 'let the run undo its steps first (the default)');
+    .option('--no-force', 'let the run undo its steps first (the default)')
+    .option('--free-key', 'free its idempotency key for a new run, also if it is already cancelled');
   addRunFilter(cancel, cancellable, '--app')
     .option('--dry-run', 'with --app: only list the runs')
     .option('--yes', 'confirm; required with --app, unless --idempotency-key is given')
@@ -266,7 +267,7 @@ Examples:
   taskctl runs cancel --app mail --processor send --state ready --dry-run
   taskctl runs cancel --app mail --key customer-7 --yes`,
     )
-    .action((id: string | undefined, { force, ...flags }: CancelFlags) => {
+    .action((id: string | undefined, { force, freeKey, ...flags }: CancelFlags) => {
       const { app, idempotencyKey, yes: _, ...others } = flags;
       if ((id === undefined) === (app === undefined) || (id !== undefined && idempotencyKey !== undefined)) {
         cancel.error('error: give either the id of a run, or --app with filters or --idempotency-key');
@@ -275,15 +276,19 @@ Examples:
       if (isOne && Object.keys(others).length > 0) {
         cancel.error('error: filters and --dry-run are for many runs; leave them out for an id or an idempotency key');
       }
-      if (!isOne && force) cancel.error('error: --force is for one run: give its id or its idempotency key');
+      if (!isOne && (force || freeKey))
+        cancel.error(`error: --${force ? 'force' : 'free-key'} is for one run: give its id or its idempotency key`);
       return withSession(async (session) => {
         if (!isOne) {
           const selection = await selectRuns(session, app!, 'cancel', flags);
           return applyInBulk(session, selection, { noun: 'run', done: 'cancelled', isDestructive: true }, flags);
         }
         const runId = id ?? (await runWithKey(session, flags)).id;
-        await session.client.runs.cancel(runId, { force });
-        session.output.done(`${runId} is being cancelled`, { id: runId });
+        await session.client.runs.cancel(runId, { force, freeKey });
+        session.output.done(
+          `${runId} ${freeKey ? 'is cancelled, and its idempotency key is free' : 'is being cancelled'}`,
+          { id: runId },
+        );
         return undefined;
       });
     });

@@ -65,6 +65,8 @@ const noNames: readonly string[] = [];
 
 export interface ShardCoreOptions {
   readonly planner: Planner;
+  /** The shard's number, for the ids of runs in refusals; default 0. */
+  readonly shard?: number;
   /** How many ended runs the shard keeps in memory for queries; default 100,000. */
   readonly endedRunsMax?: number | undefined;
   /**
@@ -157,6 +159,7 @@ export class ShardCore {
     const { endedRunsMax = endedRunsMaxDefault, argumentsBytesMax = argumentsBytesDefault } = options;
     const deadMax = options.deadLettersMax ?? deadLettersMax;
     this.#state = new ShardState(wallMs, endedRunsMax, deadMax, argumentsBytesMax);
+    this.#state.shard = options.shard ?? 0;
     const {
       allowance = () => Number.POSITIVE_INFINITY,
       foreignLeases = () => 'ended',

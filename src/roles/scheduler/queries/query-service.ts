@@ -3,6 +3,7 @@
  * ends it, and counts it for the metric and the alarm. `runOfRecord` never returns such a run, so each submit that
  * waits for its id gets the reason instead. A new reason needs a row in test/e2e/refusals.long.test.ts.
  */
+
 import { ErrorCode, notReady, TaskdError } from '../../../base/errors.js';
 import { metaBytesMax } from '../../../base/limits.js';
 import type { Sliced } from '../../../base/sliced.js';
@@ -19,6 +20,7 @@ import type { AppDirectory } from '../apps/app-directory.js';
 import type { RunSnapshot } from '../core/queries/snapshots.js';
 import type { Verdict } from '../core/tables/log/verdicts.js';
 import { versionOf } from '../core/tables/log/versioned.js';
+import { deadConversationProblem } from '../core/tables/relations/dead-conversations.js';
 import { checkMayViewApp, mayViewApp } from '../rights.js';
 import type { ShardDriver } from '../shard/shard-driver.js';
 import { detachOfRun, withResultDetached } from './detached-trailers.js';
@@ -514,9 +516,7 @@ export function checkAccepted({ shard, core }: ShardDriver, offset: number): voi
 }
 
 function deadConversation(id: string): TaskdError {
-  const problem = `the key's last run is the dead letter ${id}, which has taken signals, and a new run would begin without them`;
-  const remedy = `replay it to go on ("taskctl dlq replay ${id}"), or purge it to begin anew ("taskctl dlq purge ${id}")`;
-  return new TaskdError(ErrorCode.CONFLICT, `${problem}: ${remedy}`, { hint: id });
+  return new TaskdError(ErrorCode.CONFLICT, deadConversationProblem(id), { hint: id });
 }
 
 export function noRun({ shard, core }: ShardDriver, run: number): TaskdError {

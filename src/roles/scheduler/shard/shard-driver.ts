@@ -215,6 +215,7 @@ export class ShardDriver {
     this.#block = new WriteBlock(runtime, shard);
     this.core = new ShardCore(runtime.clock.wallMs(), {
       planner: planJob,
+      shard,
       endedRunsMax: owner.endedRunsMax,
       argumentsBytesMax: owner.argumentsBytesMax,
       directory: owner.jobs,

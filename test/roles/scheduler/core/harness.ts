@@ -106,7 +106,8 @@ export const encode = {
 function checkQuote(verdict: Verdict | undefined): void {
   if (verdict?.code !== ErrorCode.CONFLICT) return;
   const { message, quote = '' } = verdict;
-  if (message.replace(quote, '').includes('"')) throw new Error(`this conflict must set Verdict.quote: ${message}`);
+  const rest = message.replace(quote, '').replace(/"taskctl [^"]*"/g, '');
+  if (rest.includes('"')) throw new Error(`this conflict must set Verdict.quote: ${message}`);
 }
 
 export interface WorkerFields extends Partial<SessionInfo> {

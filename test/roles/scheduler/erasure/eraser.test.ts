@@ -456,7 +456,7 @@ t.test('nothing is left of a run and a removed job with all their settings', (t)
   const submit: Filled<taskd.RunSubmit.$Properties> = {
     ...keyed,
     ...fullSettings,
-    ...{ traceparent: secret, itemsDigest: bytes, debounce: null },
+    ...{ traceparent: secret, itemsDigest: bytes, argumentsChecksum: 7, debounce: null },
     ...{ runAtMs: null, delayMs: null, parent: null, part: 0, outboxRow: null, followsTask: true, resumes: null },
   };
   const put: Filled<taskd.JobPut.$Properties> = {

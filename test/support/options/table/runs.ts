@@ -13,6 +13,7 @@ const submission: Record<string, Row> = {
   'debounce.maxDelayMs': { value: 80_000, at: 'debounce.maxDelayMs', ...debounced },
 };
 
+const ofSubmit = { ...origins, argumentsChecksum: { testedIn: 'admin/http/cancelled-keys' } };
 const inOutbox = { testedIn: 'admin/http/outbox' };
 const onlyRelays = {
   library: no('its relay speaks the binary protocol'),
@@ -30,7 +31,7 @@ const signal: Record<string, Row> = {
 
 const start = within(
   'submit',
-  { ...runSettings, ...origins },
+  { ...runSettings, ...ofSubmit },
   {
     taskctl: no('it submits only a processor with its arguments and labels'),
   },
@@ -75,7 +76,7 @@ export const runOperations: readonly Operation[] = [
     taskctl: 'runs submit {app} {processor}',
     python: 'submit {app}',
     rows: {
-      ...origins,
+      ...ofSubmit,
       ...submission,
       traceparent,
       typesFrom: { testedIn: 'admin/http/kept-types' },
@@ -114,7 +115,7 @@ export const runOperations: readonly Operation[] = [
     isRefused: mentions('"code":'),
     python: 'submit_many {app}',
     rows: {
-      ...within('runs.0', { ...submission, ...origins }),
+      ...within('runs.0', { ...submission, ...ofSubmit }),
       traceparent: { ...traceparent, library: 'runs.0.traceparent' },
     },
   },
@@ -199,7 +200,7 @@ export const runOperations: readonly Operation[] = [
     at: 'RunCancel',
     beforeEach: waitingRun,
     ...byId,
-    rows: { ...byId.rows, force: { value: true } },
+    rows: { ...byId.rows, force: { value: true }, freeKey: { value: true } },
     library: ({ runs }, { id, ...options }) => runs.cancel(id, options),
     taskctl: 'runs cancel {id}',
     python: 'cancel {id}',

@@ -309,13 +309,14 @@ class AsyncClient(AsyncSender):
                 pass
         return wait.reply(answer, returns)
 
-    async def cancel(self, run_id: str | RunKey, *, force: bool | None = None) -> Run:
+    async def cancel(self, run_id: str | RunKey, *, force: bool | None = None, free_key: bool = False) -> Run:
         """Cancels a run, which then undoes its steps. `force=True` skips that, and sets `is_undo_incomplete`.
 
-        A second cancel without `force` changes nothing.
+        A second cancel without `force` changes nothing. `free_key=True` frees the run's idempotency key for a new run,
+        also if it is already cancelled.
         """
         path = path_of("runs", await self._perform(resolve(run_id)))
-        return run_of(await self._send(cancel_run(path, force)))
+        return run_of(await self._send(cancel_run(path, force, free_key=free_key)))
 
     async def replay(
         self,

@@ -58,10 +58,11 @@ def list_jobs(app: str, after: str) -> Request:
     return Request("GET", path_of("apps", app, "jobs") + query, repeatable=True)
 
 
-def cancel_run(path: str, force: bool | None) -> Request:
+def cancel_run(path: str, force: bool | None, *, free_key: bool) -> Request:
     if not isinstance(force, bool | None):
         raise InvalidRequest(f"force is {force!r}: give True or False, or leave it out")
-    return Request("POST", f"{path}/cancel", None if force is None else {"force": force})
+    body = ({} if force is None else {"force": force}) | ({"freeKey": free_key} if free_key else {})
+    return Request("POST", f"{path}/cancel", body or None)
 
 
 def start_run(path: str, arguments: Any, labels: Mapping[str, str] | None, **options: object) -> Request:

@@ -99,6 +99,7 @@ function sectionsOf(state: ShardState, waiting: RunWaiting): Sections {
     finishDeadlines: state.finishDeadlines,
     places: state.lines.places,
     stopFacts: state.stopFacts,
+    keptFingerprints: state.keptFingerprints,
     notes: state.notes,
     groups: groupSection(state),
     inputs: inputSection(state),

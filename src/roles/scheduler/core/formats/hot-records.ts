@@ -49,6 +49,10 @@ export interface SubmitFields {
   /** An OutboxRow, encoded. */
   readonly outboxRow: Range;
   /** -1: absent. */
+  argumentsChecksum: number;
+  /** `OutboxRow.waited_ms`. `readSubmit` leaves it 0. */
+  waitedMs: number;
+  /** -1: absent. */
   parent: number;
   part: number;
 }
@@ -108,6 +112,8 @@ export const newSubmitFields = (): SubmitFields => ({
   debounce: range(),
   followsTask: false,
   outboxRow: range(),
+  argumentsChecksum: -1,
+  waitedMs: 0,
   parent: -1,
   part: 0,
 });
@@ -153,8 +159,8 @@ const reader = new FieldReader();
 
 /** Decodes `bytes` and stores the fields in the given object. Returns false if the bytes are not a RunSubmit. */
 export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
-  into.appId = into.priority = into.timeoutMs = into.idempotencyMs = into.part = 0;
-  into.runAtMs = into.delayMs = into.parent = -1;
+  into.appId = into.priority = into.timeoutMs = into.idempotencyMs = into.part = into.waitedMs = 0;
+  into.runAtMs = into.delayMs = into.parent = into.argumentsChecksum = -1;
   into.followsTask = false;
   clear(into.policy);
   clear(into.idempotencyKey);
@@ -186,6 +192,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
     else if (tag === 0x70) into.parent = reader.number();
     else if (tag === 0x78) into.part = reader.number();
     else if (tag === 0xa2) reader.range(into.debounce);
+    else if (tag === 0x910) into.argumentsChecksum = reader.number();
     else reader.skip(tag);
   }
   return reader.isWhole;

@@ -15,6 +15,7 @@ import { type JournalView, journalHeadOf, journalView } from '../derived/journal
 import { isJobFailing } from '../derived/repeated-failures.js';
 import { isHalfUndone, stopOf } from '../derived/stored-stop.js';
 import { originOf } from '../derived/successes.js';
+import { withRunIds } from '../formats/run-mentions.js';
 import { heldBack } from '../owner/avoidance/worker-health.js';
 import { eachDue, waitReason } from '../owner/holds/holds.js';
 import type { Dependencies, FoundSuccess } from '../owner/jobs/dependencies.js';
@@ -146,7 +147,10 @@ export class Views {
    * record hasn't been accepted or refused yet, or if the verdict is no longer in memory.
    */
   verdict(offset: number): Verdict | undefined {
-    return this.#state.verdicts.get(offset);
+    const verdict = this.#state.verdicts.get(offset);
+    return verdict?.accepted === false
+      ? { ...verdict, message: withRunIds(this.#state.shard, verdict.message) }
+      : verdict;
   }
 
   /** True if the command at `offset` may have been refused, although `verdict` has nothing about it. */
@@ -319,6 +323,7 @@ export class Views {
     const { queues, committedEnd } = this.#state;
     const known = queues.apps.get(appId)?.outboxKeys;
     const outcomes = keys.map((key) => known?.outcome(key, readAt, committedEnd) ?? {});
+    for (const each of outcomes) if (each.refusal) each.refusal = withRunIds(this.#state.shard, each.refusal);
     return { readAt: committedEnd, outcomes };
   }
 

@@ -59,6 +59,7 @@ import { RunTable } from './runs/run-table.js';
 import { StopFacts } from './runs/stop-facts.js';
 import { Traces } from './runs/traces.js';
 import { IdempotencyKeys, IdempotencyStore, idempotencyKeysMax } from './submissions/idempotency-keys.js';
+import { KeptFingerprints } from './submissions/kept-fingerprints.js';
 import type { Refusal } from './submissions/submit-rules.js';
 import { limitsOf } from './tasks/applied-limits.js';
 import { SetTable } from './tasks/set-table.js';
@@ -133,6 +134,9 @@ export class ShardState {
   readonly deadlines: StartDeadlines = new StartDeadlines(this);
   readonly finishDeadlines: FinishDeadlines = new FinishDeadlines(this);
   readonly stopFacts: StopFacts = new StopFacts(this.runs);
+  readonly keptFingerprints: KeptFingerprints = new KeptFingerprints(this.runs);
+  /** Only for the ids in texts that leave the core. Replay must not read it: see formats/run-mentions.ts. */
+  shard = 0;
   readonly traces: Traces = new Traces(this.runs);
   readonly pastAttempts: PastAttempts = new PastAttempts(this, (row) => this.#keepTimeline(row));
   readonly outputs: RunOutputs = new RunOutputs(this);

@@ -12,8 +12,9 @@ import { Bit } from '../../../../../model/setting-origins.js';
 import type { taskd } from '../../../../../net/wire/generated/messages.js';
 import { computedProblem, keyHolder } from '../../derived/computed-settings.js';
 import { computedBits, lackedBits } from '../../derived/fixed-settings.js';
+import { freeKeyRefusal, heldKeyRefusal } from '../../derived/key-refusals.js';
+import { withRunIds } from '../../formats/run-mentions.js';
 import type { ShardState } from '../../tables/shard-state.js';
-import { keyConflict } from '../../tables/submissions/key-conflict.js';
 import type { TaskEntry } from '../../tables/tasks/task-table.js';
 import type { Session } from '../sessions/session.js';
 import type { Owner } from '../shared/owner.js';
@@ -186,9 +187,15 @@ export class Inquiries {
     const isKeyed = (lackedBits(this.#state, row) & Bit.idempotencyKey) !== 0;
     const idempotencyKey = isKeyed ? (values.idempotencyKey ?? current!.idempotencyKey) : '';
     const holder = keyHolder(this.#state, row, idempotencyKey);
+    const { queues, keptFingerprints, shard } = this.#state;
+    const appId = queues.of(row).app.id;
     if (holder !== undefined) {
-      const keys = this.#state.queues.of(row).app.idempotencyKeys!;
-      error = keyConflict(keys, idempotencyKey, name)?.message ?? '';
+      const refusal = heldKeyRefusal(this.#state, appId, idempotencyKey, name, keptFingerprints.of(row));
+      error = withRunIds(shard, refusal?.message ?? '');
+    } else if (idempotencyKey !== '') {
+      const refusal = freeKeyRefusal(this.#state, appId, idempotencyKey);
+      if (refusal !== undefined)
+        return { ...values, computed, error: withRunIds(shard, refusal.message), idempotencyKey: '', keyHolder: null };
     }
     return { ...values, computed, error, idempotencyKey, keyHolder: holder ?? null };
   }

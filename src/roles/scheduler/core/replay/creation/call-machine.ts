@@ -11,6 +11,7 @@ import { callDepthMax, childCancelled } from '../../../../../model/steps.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { correctionOf } from '../../derived/corrections.js';
 import { usesOfReplay } from '../../derived/fixed-settings.js';
+import { freeKeyRefusal } from '../../derived/key-refusals.js';
 import { noBytes } from '../../formats/hot-records.js';
 import { type CallId, callKey, type Guest } from '../../tables/relations/calls.js';
 import { heldKeyForms } from '../../tables/relations/held-keys.js';
@@ -27,6 +28,7 @@ const heldUp = 'the earlier child of this call is held up by another run: replay
 
 type State = Tables<
   | 'runs'
+  | 'stopFacts'
   | 'queues'
   | 'erasures'
   | 'journals'
@@ -262,7 +264,7 @@ export class CallMachine {
     const holder = idempotencyKey
       ? this.#state.queues.app(appId).idempotencyKeys?.find(idempotencyKey, appendMs)
       : undefined;
-    if (holder === undefined) return '';
+    if (holder === undefined && !(idempotencyKey && freeKeyRefusal(this.#state, appId, idempotencyKey))) return '';
     return `another run has the idempotency key ${JSON.stringify(idempotencyKey)}: give the child another key, or none. A call creates its child only once, also without a key`;
   }
 }

@@ -5,6 +5,7 @@ import { inEnglish } from '../../../../../base/reason-sentences.js';
 import { byName, type LabelList, labelValue, mergedLabels } from '../../../../../model/labels.js';
 import {
   replayRulesBackfills,
+  replayRulesCancels,
   replayRulesCentre,
   replayRulesConsole,
   replayRulesDeclarations,
@@ -25,6 +26,7 @@ import { removedBits } from '../../derived/attempt-settings.js';
 import { isFireTaken, liveRunOfFire } from '../../derived/backfills.js';
 import { type Correction, correctionOf } from '../../derived/corrections.js';
 import { noPolicy, taskOf, usesOfReplay } from '../../derived/fixed-settings.js';
+import { awaitsIdempotencyKey, freeKeyRefusal, heldKeyRefusal } from '../../derived/key-refusals.js';
 import { failuresOfJob } from '../../derived/repeated-failures.js';
 import { skippedFor } from '../../derived/rivals.js';
 import { endState } from '../../derived/run-stop.js';
@@ -50,7 +52,7 @@ import {
 import { Flag, Trait } from '../../tables/runs/run-table.js';
 import { StopFact } from '../../tables/runs/stop-facts.js';
 import type { ShardState } from '../../tables/shard-state.js';
-import { keyConflict } from '../../tables/submissions/key-conflict.js';
+import { fingerprintOf } from '../../tables/submissions/fingerprint.js';
 import { OutboxKeys } from '../../tables/submissions/outbox-keys.js';
 import {
   asInvalid,
@@ -83,6 +85,8 @@ export class RunCreator {
   readonly #machine: RunMachine;
   readonly #waiting: RunWaiting;
   readonly #submit: SubmitFields = newSubmitFields();
+  /** That of `#submit`, if it has an idempotency key. */
+  #fingerprint = 0;
 
   constructor(state: ShardState, machine: RunMachine) {
     this.#state = state;
@@ -113,6 +117,7 @@ export class RunCreator {
     const row = tryDecode(taskd.OutboxRow, value.subarray(outboxRow.start, outboxRow.end));
     const keys = (this.#state.queues.app(appId).outboxKeys ??= new OutboxKeys());
     if (row === undefined || !keys.take(row, record.offset)) return false;
+    this.#submit.waitedMs = row.waitedMs;
     this.#submitted(record, isRead, appendMs, '', row.lateMs);
     const { bad, verdicts, rules } = this.#state;
     const verdict = rules < replayRulesDefaults ? undefined : verdicts.get(record.offset);
@@ -139,6 +144,11 @@ export class RunCreator {
     const hasKeys = isRead && hasPolicies && fields.policy.end + idempotencyKey.end > 0;
     const key = hasKeys ? textIn(value, idempotencyKey) : '';
     const holder = key === '' ? undefined : queues.app(fields.appId).idempotencyKeys?.find(key, appendMs);
+    if (key !== '') {
+      this.#fingerprint = rules < replayRulesCancels ? 0 : fingerprintOf(value, fields);
+      const barred = holder === undefined && problem === '' && freeKeyRefusal(this.#state, fields.appId, key);
+      if (barred) return this.#state.refuse(record.offset, barred.code, barred.message);
+    }
     if (holder !== undefined && this.#resumesMap(record, holder, appendMs)) return true;
     if (this.#isDuplicate(record.offset, holder)) {
       this.#noteOutcome(record.offset, key, textIn(value, processor));
@@ -198,6 +208,8 @@ export class RunCreator {
       const labelled = this.#applyLabels(row, value);
       refusal ??= asInvalid(keysProblem(fields)) ?? this.#applyKeys(row, value, labelled, key, appendMs);
     }
+    if (key === '' && awaitsIdempotencyKey(this.#state, row))
+      this.#state.keptFingerprints.add(row, fingerprintOf(value, fields));
     const hasPolicy =
       refusal === undefined && (this.preparer.created(row, debounce !== undefined, heldKeys) || hasKeys);
     if (hasPolicy) {
@@ -289,7 +301,7 @@ export class RunCreator {
     if (key === '') return true;
     const keys = this.#state.idempotencyKeysOf(this.#state.queues.app(appId));
     const processor = this.#processorForKey(this.#state.runs.find(run));
-    return keys.add(key, run, appendMs, idempotencyMs, this.#state.idempotencyKeysMax, processor);
+    return keys.add(key, run, appendMs, idempotencyMs, this.#state.idempotencyKeysMax, processor, this.#fingerprint);
   }
 
   /** The processor that is stored with the idempotency key of the run in `row`. */
@@ -302,7 +314,7 @@ export class RunCreator {
   #noteOutcome(offset: number, key: string, processor: string): void {
     const { runs, queues, duplicates, duplicateStates } = this.#state;
     const keys = queues.app(this.#submit.appId).idempotencyKeys!;
-    const conflict = keyConflict(keys, key, processor);
+    const conflict = heldKeyRefusal(this.#state, this.#submit.appId, key, processor, this.#fingerprint);
     if (conflict !== undefined) this.#state.verdicts.set(offset, { accepted: false, ...conflict });
     const state = keys.finalState(key);
     if (state !== 0 && runs.find(duplicates.find(offset)!) === 0) duplicateStates.add(offset, state);
@@ -481,6 +493,7 @@ export class RunCreator {
     runs.setFlag(row, Flag.IS_REPLAY);
     // A run that has died before its first lease may still lack its idempotency key.
     runs.setTrait(row, Trait.FOLLOWS_TASK, runs.hasTrait(dead, Trait.FOLLOWS_TASK) && runs.lease.get(dead) < 0);
+    this.#state.keptFingerprints.add(row, this.#state.keptFingerprints.of(dead));
     const staysSuperseded = isHalfUndone(this.#state, dead) && this.#state.recencies.conflict(dead) !== undefined;
     if (!staysSuperseded) this.#state.recencies.replayed(dead, row);
     runs.setTrait(row, Trait.PART, runs.hasTrait(dead, Trait.PART));

@@ -30,6 +30,7 @@ import {
   taskOf,
 } from '../../derived/fixed-settings.js';
 import { supersededBits } from '../../derived/job-settings.js';
+import { freeKeyRefusal } from '../../derived/key-refusals.js';
 import { routeOf } from '../../tables/apps/route.js';
 import type { Job } from '../../tables/jobs/job-table.js';
 import { attemptBits, changeSpec, type RunSpec } from '../../tables/runs/retry-policy.js';
@@ -178,10 +179,14 @@ export class RunPreparer {
     if (keyHolder(this.#state, row, key) !== (expected ?? undefined)) return false;
     if (key === '' || expected != null) return true;
     const { app } = queues.of(row);
+    if (freeKeyRefusal(this.#state, app.id, key) !== undefined) return false;
+    const fingerprint = this.#state.keptFingerprints.of(row);
+    this.#state.keptFingerprints.evict(row);
     relations.keys.set(row, app.id, key);
     // The period counts from now, so that it outlasts the preparation of the duplicates in an old backlog.
     const periodMs = current!.idempotencyMs ?? 0;
-    return this.#state.idempotencyKeysOf(app).add(key, runs.id.get(row), appendMs, periodMs, undefined, name);
+    const keys = this.#state.idempotencyKeysOf(app);
+    return keys.add(key, runs.id.get(row), appendMs, periodMs, undefined, name, fingerprint);
   }
 
   /** A run without its task's labels would wait for ever for the task's budgets that count by one. True if it has dropped any. */

@@ -44,6 +44,7 @@
 
 import { ErrorCode } from '../../../../../base/errors.js';
 import {
+  replayRulesCancels,
   replayRulesDeploys,
   replayRulesFirst,
   replayRulesPolicies,
@@ -90,7 +91,22 @@ export const RUN_CANCEL: RecordRow<taskd.RunCancel> = {
   audit: cancelled,
   effect({ state, runs }, message, { offset }, appendMs) {
     if (hasLeftPhase(state, message)) return state.refuse(offset, ErrorCode.CONFLICT, phaseChanged);
-    return runs.stops.cancelledByClient(message, offset, appendMs);
+    const hasFreed = message.freeKey && runs.stops.freeKeys(message.run);
+    return runs.stops.cancelledByClient(message, offset, appendMs) || hasFreed;
+  },
+};
+
+export const KEYS_FREE: RecordRow<taskd.KeysFree> = {
+  codec: taskd.KeysFree,
+  writer: 'client',
+  rules: replayRulesCancels,
+  right: 'submit',
+  growth: 'none',
+  audit: 'none',
+  *slicedEffect({ state }, { appId, run }) {
+    if (state.queues.apps.get(appId)?.idempotencyKeys === undefined) return false;
+    yield* state.relations.keys.freeEnded(appId, run);
+    return true;
   },
 };
 

@@ -132,6 +132,7 @@ export class RunEnds {
     if (statusAt !== undefined) records.push(statusAt);
     journals.facts.evict(row);
     this.#state.stopFacts.erase(row);
+    this.#state.keptFingerprints.evict(row);
     this.#windDowns.beginOpen(journal);
     erasures.unfinished.delete(runs.id.get(row));
     runs.arguments.set(row, 0);

@@ -82,6 +82,7 @@ export class RunEviction {
     this.#state.journals.remove(row);
     this.#state.journals.facts.evict(row);
     this.#state.stopFacts.evict(row);
+    this.#state.keptFingerprints.evict(row);
     this.#state.outputs.evict(row);
     this.#state.progress.evict(row);
     this.#state.observer?.decisions.evicted(row);

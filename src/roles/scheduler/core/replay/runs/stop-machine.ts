@@ -1,4 +1,4 @@
-import { replayRulesOutcomes, replayRulesUndo } from '../../../../../model/replay-rules.js';
+import { replayRulesCancels, replayRulesOutcomes, replayRulesUndo } from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { cancelledError, overdueError } from '../../derived/end-texts.js';
 import { endState, nextStop, type Position, type RunStop, type StopEvent } from '../../derived/run-stop.js';
@@ -66,6 +66,16 @@ export class StopMachine {
     for (const part of this.#unfinishedParts(row)) this.forced(part, offset, appendMs);
     this.forced(run, offset, appendMs);
     this.#windDowns.giveUp(run);
+    return true;
+  }
+
+  /** `RunCancel.free_key`. Another cancel may have ended the run just before. */
+  freeKeys(run: number): boolean {
+    const { runs, relations, rules } = this.#state;
+    const row = runs.find(run);
+    if (rules < replayRulesCancels || row === 0) return false;
+    if (!runs.isLive(row) && runs.state.get(row) !== RunState.CANCELLED) return false;
+    relations.keys.free(row, run);
     return true;
   }
 

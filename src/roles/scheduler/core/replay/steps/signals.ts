@@ -7,12 +7,14 @@ import { sameBytes } from '../../../../../base/bytes.js';
 import { ErrorCode } from '../../../../../base/errors.js';
 import { takesSignal } from '../../../../../model/event-order.js';
 import {
+  replayRulesCancels,
   replayRulesConversations,
   replayRulesDefaults,
   replayRulesMailbox,
 } from '../../../../../model/replay-rules.js';
 import { inboxSignalsMax, stepBytesMax } from '../../../../../model/steps.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
+import { cancelledRefusal } from '../../derived/key-refusals.js';
 import { keyRefusal, signalRefusal } from '../../derived/signal-checks.js';
 import { unknownSignalRefusal } from '../../derived/signal-names.js';
 import { keyHash } from '../../formats/key-hash.js';
@@ -22,6 +24,7 @@ import type { Refusal } from '../../tables/journals/step-rules.js';
 import { WantedSignal } from '../../tables/journals/wanted-signal.js';
 import { deadConversationRefusal, type SignalRefusal } from '../../tables/relations/dead-conversations.js';
 import type { Tables } from '../../tables/shard-state.js';
+import { checksumOf } from '../../tables/submissions/fingerprint.js';
 import { keyConflict } from '../../tables/submissions/key-conflict.js';
 import type { StepMachine } from './step-machine.js';
 
@@ -64,7 +67,7 @@ export class SignalMachine {
     const isByKey = signal.appId != null && rules >= replayRulesMailbox;
     const refusal = signalRefusal(signal, rules) ?? (isByKey ? keyRefusal(signal) : undefined);
     if (refusal !== undefined) return refusal;
-    const start = isByKey && signal.start != null ? settingsOf(signal) : undefined;
+    const start = isByKey && signal.start != null ? settingsOf(signal, rules) : undefined;
     if (start !== undefined && start.length > startBytesMax) {
       const message = `the settings of the signal's run have more than ${startBytesMax} bytes: give fewer or shorter labels`;
       return { code: ErrorCode.TOO_LARGE, message };
@@ -86,6 +89,16 @@ export class SignalMachine {
       const started = this.#start(signal, offset, appendMs);
       if (typeof started !== 'number') return started;
       row = started;
+    }
+    if (start !== undefined && holder !== undefined && rules >= replayRulesCancels) {
+      const { idempotencyKeys } = this.#state.queues.app(signal.appId!);
+      const isRepeated = journals.of(row)?.signalKeys?.has(signal.idempotencyKey);
+      if (
+        idempotencyKeys!.finalState(signal.runKey) === RunState.CANCELLED &&
+        !isRepeated &&
+        !journals.awaitsReplay(row)
+      )
+        return cancelledRefusal(holder);
     }
     if (row === 0) return isByKey ? noHolder(this.#state, signal, holder) : noRun;
     if (runs.isErased(row)) return { code: ErrorCode.CONFLICT, message: 'the run was erased, and takes no signals' };
@@ -214,10 +227,11 @@ function submissionOf({ start, appId, runKey }: taskd.RunSignal): taskd.RunSubmi
 }
 
 /** See `Signal.start`. The copy doesn't keep the encoder's buffer in memory. */
-function settingsOf(signal: taskd.RunSignal): Uint8Array {
-  return new Uint8Array(
-    taskd.RunSubmit.encode({ ...submissionOf(signal), arguments: null, traceparent: null }).finish(),
-  );
+function settingsOf(signal: taskd.RunSignal, rules: number): Uint8Array {
+  const submission = submissionOf(signal);
+  // The settings lack the arguments, which a run's fingerprint needs.
+  if (rules >= replayRulesCancels) submission.argumentsChecksum ??= checksumOf(submission);
+  return new Uint8Array(taskd.RunSubmit.encode({ ...submission, arguments: null, traceparent: null }).finish());
 }
 
 const noRun: Refusal = { code: ErrorCode.NOT_FOUND, message: 'there is no such run, or it has ended: check its id' };

@@ -1,4 +1,4 @@
-/** A *dead conversation* is a dead letter that has taken signals. No signal starts a blank run in its place. */
+/** A *dead conversation* is a dead letter that has taken signals. No signal or submit starts a blank run in its place. */
 import { ErrorCode } from '../../../../../base/errors.js';
 import { replayRulesConversations } from '../../../../../model/replay-rules.js';
 import type { ReadyQueues } from '../apps/ready-queue.js';
@@ -24,6 +24,11 @@ export interface SignalRefusal extends Refusal {
 /** True if the run's idempotency key must stay listed after its period. Decodes no journal. `row` may be 0. */
 export function mayBeDeadConversation({ runs, journals, rules }: State, row: number): boolean {
   return row !== 0 && rules >= replayRulesConversations && runs.isDeadLetter(row) && journals.has(row);
+}
+
+export function deadConversationProblem(id: string): string {
+  const problem = `the key's last run is the dead letter ${id}, which has taken signals, and a new run would begin without them`;
+  return `${problem}: replay it to go on ("taskctl dlq replay ${id}"), or purge it to begin anew ("taskctl dlq purge ${id}")`;
 }
 
 /** Returns why a signal must not start a run with this free key, or undefined. */

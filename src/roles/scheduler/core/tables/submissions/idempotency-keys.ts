@@ -18,7 +18,7 @@ const savedKeysMax = 2_048;
 /** The scope of the processors' names. The scopes of apps count up from 0. */
 const processorScope = 2 ** 32 - 1;
 
-/** `hash` counts this many keys that it leaves alone as one step of its work. */
+/** `hash` and `freeEnded` count this many keys that they leave alone as one step of their work. */
 const skippedKeysMax = 64;
 
 const keysTag = 2 * 8 + 2;
@@ -30,7 +30,10 @@ export interface DecodedKeys {
   readonly bounds: readonly number[];
 }
 
-type FrozenStore = Record<'run' | 'untilMs' | 'state' | 'processor' | 'next', Pick<WordColumn, 'get'>> & {
+type FrozenStore = Record<
+  'run' | 'untilMs' | 'state' | 'fingerprint' | 'processor' | 'next',
+  Pick<WordColumn, 'get'>
+> & {
   readonly table: FrozenKeys;
 };
 
@@ -47,8 +50,13 @@ export class IdempotencyStore {
    * time is 0 too.
    */
   readonly untilMs: DoubleColumn = new DoubleColumn();
-  /** The final state of `run`, which outlasts its row. 0 until it ends, and if it ended before `replayRulesTogether`. */
+  /**
+   * The final state of `run`, which outlasts its row. 0 until it ends, and if it ended before `replayRulesTogether`. A key
+   * that was freed has CANCELLED at once.
+   */
   readonly state: ByteColumn = new ByteColumn();
+  /** That of the submit which has brought the key: see fingerprint.ts. 0 once `run` has succeeded. */
+  readonly fingerprint: WordColumn = new WordColumn();
   /** The slot in `table` with the name of the processor that `run` was submitted for, or 0 if that is unknown. */
   readonly #processor = new WordColumn();
   /** The next key in the app's list, or 0. */
@@ -62,7 +70,7 @@ export class IdempotencyStore {
   readonly #likelySlots: number[] = [];
 
   constructor(seed: number) {
-    this.table = new KeyTable(seed, [this.run, this.untilMs, this.state, this.#processor, this.next]);
+    this.table = new KeyTable(seed, [this.run, this.untilMs, this.state, this.fingerprint, this.#processor, this.next]);
   }
 
   /** The app's scope in `table`. An app's id may have too many bits for that. */
@@ -98,6 +106,7 @@ export class IdempotencyStore {
       run: this.run.frozen(freeze),
       untilMs: this.untilMs.frozen(freeze),
       state: this.state.frozen(freeze),
+      fingerprint: this.fingerprint.frozen(freeze),
       processor: this.#processor.frozen(freeze),
       next: this.next.frozen(freeze),
     };
@@ -149,10 +158,38 @@ export class IdempotencyStore {
   /** Stores `state` with each key that the run holds. */
   ended(row: number, run: number, state: number): void {
     const own = this.#slotByRow.get(row);
-    if (own !== undefined && this.run.get(own) === run) this.state.set(own, state);
+    if (own !== undefined) this.#end(own, run, state);
     if (this.#otherSlots.size === 0) return;
-    for (const slot of this.#otherSlots.get(row) ?? []) if (this.run.get(slot) === run) this.state.set(slot, state);
+    for (const slot of this.#otherSlots.get(row) ?? []) this.#end(slot, run, state);
     this.#otherSlots.delete(row);
+  }
+
+  #end(slot: number, run: number, state: number): void {
+    if (this.run.get(slot) !== run) return;
+    this.state.set(slot, state);
+    if (state === taskd.RunState.SUCCEEDED) this.fingerprint.set(slot, 0);
+  }
+
+  /** Frees the keys that the run in `row` holds. Once it has ended, this finds only its own. */
+  free(row: number, run: number): void {
+    for (const slot of [this.#slotByRow.get(row) ?? 0, ...(this.#otherSlots.get(row) ?? [])]) {
+      if (slot === 0 || this.run.get(slot) !== run) continue;
+      this.untilMs.set(slot, 0);
+      this.state.set(slot, taskd.RunState.CANCELLED);
+    }
+    this.#otherSlots.delete(row);
+  }
+
+  /** Frees the keys of a run that has ended as CANCELLED. Only the keys still know their run, so this visits them all. */
+  *freeEnded(appId: number, run: number): Sliced {
+    const scope = this.scopeOf(appId);
+    const end = this.table.slots + 1;
+    yield* eachBelow(Math.ceil(end / skippedKeysMax), (index) => {
+      for (let slot = index * skippedKeysMax; slot < Math.min(end, (index + 1) * skippedKeysMax); slot++) {
+        if (this.run.get(slot) !== run || this.table.scopeOf(slot) !== scope) continue;
+        if (this.state.get(slot) === taskd.RunState.CANCELLED) this.untilMs.set(slot, 0);
+      }
+    });
   }
 
   delete(row: number): void {
@@ -165,7 +202,7 @@ export class IdempotencyStore {
 
 /**
  * The idempotency keys of one app, as a list in the order in which they were added. A key becomes free once its run has
- * ended and the key's period has expired.
+ * ended and the key's period has expired, or when a client frees it.
  */
 export class IdempotencyKeys {
   readonly #runs: RunTable;
@@ -211,6 +248,11 @@ export class IdempotencyKeys {
     return this.#store.state.get(this.#listed(key));
   }
 
+  /** See `IdempotencyStore.fingerprint`. The key must be in the list. */
+  fingerprintOf(key: string): number {
+    return this.#store.fingerprint.get(this.#listed(key));
+  }
+
   /** See `IdempotencyStore.processorOf`. The key must be in the list. */
   processorOf(key: string): string {
     return this.#store.processorOf(this.#listed(key));
@@ -241,6 +283,7 @@ export class IdempotencyKeys {
     periodMs: number,
     sizeMax: number = Number.POSITIVE_INFINITY,
     processor = '',
+    fingerprint = 0,
   ): boolean {
     // Sweep a few expired keys. Doing this during replay, not on a timer, keeps the keys identical in every process.
     for (let i = 0; i < 4; i++) {
@@ -252,7 +295,7 @@ export class IdempotencyKeys {
       } else this.#removeAfter(this.#cursor);
     }
     if (this.size >= sizeMax) return false;
-    this.#set(key, run, periodMs === 0 ? 0 : appendMs + periodMs, processor);
+    this.#set(key, run, periodMs === 0 ? 0 : appendMs + periodMs, processor, fingerprint);
     return true;
   }
 
@@ -280,7 +323,7 @@ export class IdempotencyKeys {
   }
 
   #hashAfter(before: number): void {
-    const { table, run, untilMs, state } = this.#store;
+    const { table, run, untilMs, state, fingerprint } = this.#store;
     const slot = this.#after(before);
     const key = table.text(slot);
     if (isKeyHash(key)) return;
@@ -290,6 +333,7 @@ export class IdempotencyKeys {
     const hashed = table.intern(this.#scope, hash);
     this.#give(hashed, run.get(slot), state.get(slot));
     untilMs.set(hashed, untilMs.get(slot));
+    fingerprint.set(hashed, fingerprint.get(slot));
     this.#store.setProcessor(hashed, this.#store.processorOf(slot));
     this.#store.setProcessor(slot, '');
     this.#link(hashed, this.#after(slot));
@@ -329,6 +373,7 @@ export class IdempotencyKeys {
       store.run.set(slot, runs[i]!);
       store.untilMs.set(slot, untilMs[i]!);
       if (i < states.length) store.state.set(slot, states[i]!);
+      if (i < message.fingerprints.length) store.fingerprint.set(slot, message.fingerprints[i]!);
       if (i < numbers.length && numbers[i] !== 0) store.restoreProcessor(slot, names[numbers[i]! - 1]!);
     }
     for (const name of names) store.table.release(name);
@@ -366,7 +411,7 @@ export class IdempotencyKeys {
   }
 
   /** A key that is in the list keeps its place. */
-  #set(key: string, run: number, untilMs: number, processor: string): void {
+  #set(key: string, run: number, untilMs: number, processor: string, fingerprint: number): void {
     let slot = this.#listed(key);
     if (slot === 0) {
       slot = this.#store.table.intern(this.#scope, key);
@@ -374,6 +419,7 @@ export class IdempotencyKeys {
     }
     this.#give(slot, run, 0);
     this.#store.untilMs.set(slot, untilMs);
+    this.#store.fingerprint.set(slot, fingerprint);
     this.#store.setProcessor(slot, processor);
   }
 
@@ -410,6 +456,7 @@ export class IdempotencyKeys {
   #isHeld(slot: number, atMs: number): boolean {
     const untilMs = this.#store.untilMs.get(slot);
     if (atMs < untilMs) return true;
+    if (this.#store.state.get(slot) !== 0) return false;
     const row = this.#runs.find(this.#store.run.get(slot));
     return row !== 0 && this.#runs.isLive(row);
   }
@@ -445,12 +492,14 @@ function* savedKeys(
     const slots: number[] = [];
     for (; next !== 0 && slots.length < savedKeysMax; next = store.next.get(next)) slots.push(next);
     const states = slots.map((slot) => state.get(slot));
+    const fingerprints = slots.map((slot) => store.fingerprint.get(slot));
     yield {
       appId,
       keys: slots.map((slot) => table.text(slot)),
       runs: packNumbers(slots.map((slot) => run.get(slot))),
       untilMs: packNumbers(slots.map((slot) => untilMs.get(slot))),
       states: states.some((each) => each !== 0) ? packNumbers(states) : null,
+      fingerprints: fingerprints.some((each) => each !== 0) ? fingerprints : null,
       ...savedProcessors(store, slots),
       passed: next === 0 ? passed : 0,
     };

@@ -107,7 +107,7 @@ export class TwinShard extends Harness {
 function summary(core: ShardCore): unknown {
   const journals = Array.from({ length: core.nextOffset }, (_, id) => core.views.journal(id, 0, 1_000));
   const { parts } = taskd.SavedStates.decode(Buffer.concat(core.checkpoints.save()));
-  const fields = ['journals', 'windDowns', 'stopFacts', 'finishDeadlines'] as const;
+  const fields = ['journals', 'windDowns', 'stopFacts', 'finishDeadlines', 'idempotencyKeys'] as const;
   const saved = fields.map((field) => parts.flatMap<unknown>((part) => part[field]));
   return [canonical(core), journals, JSON.stringify(saved)];
 }

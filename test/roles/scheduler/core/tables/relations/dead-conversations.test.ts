@@ -1,5 +1,5 @@
 import { ErrorCode } from '../../../../../../src/base/errors.js';
-import { replayRulesDeploys } from '../../../../../../src/model/replay-rules.js';
+import { replayRulesDeploys, replayRulesOutcomes } from '../../../../../../src/model/replay-rules.js';
 import { taskd } from '../../../../../../src/net/wire/generated/messages.js';
 import t from '../../../../../support/tap.js';
 import { appId, encode, Outcome, RunState } from '../../harness.js';
@@ -44,7 +44,7 @@ t.test('a signal starts a run under earlier rules, or if the dead letter has tak
 });
 
 t.test('only the last run of the key counts', async (t) => {
-  const h = new Chats();
+  const h = new Chats({}, replayRulesOutcomes);
   h.say();
   h.takeAndDie();
   h.end(h.start({ idempotencyKey: 'k', idempotencyMs: 0 }), Outcome.OUTCOME_SUCCEEDED);
@@ -64,4 +64,15 @@ t.test('an unread signal starts no run in its place either', async (t) => {
   h.end(h.dispatch(), Outcome.OUTCOME_SUCCEEDED);
   t.has(h.core.views.run(replay), { state: RunState.SUCCEEDED, unreadSignals: 1 });
   t.equal(h.core.views.runWithKey(appId, 'k'), undefined);
+});
+
+t.test('nor does a submit, until the dead letter is purged', async (t) => {
+  const h = new Chats();
+  const dead = h.say();
+  h.takeAndDie();
+  h.sweep();
+  const submit = (): number => h.client(encode.submit({ processor: 'p', idempotencyKey: 'k' }));
+  t.match(h.core.views.verdict(submit()), { code: ErrorCode.CONFLICT, message: `taskctl dlq replay 0:${dead}` });
+  h.client({ type: taskd.RecordType.RUN_DISCARD, value: taskd.RunDiscard.encode({ run: dead }).finish() });
+  t.equal(h.core.views.appOf(submit()), appId);
 });
