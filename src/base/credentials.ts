@@ -9,6 +9,8 @@ const secretEnd =
 const secretName = new RegExp(`(?:${secretEnd}|^auth|^_header)$`, 'i');
 /** A field with such a name and a quoted value, as in JSON or in what Node.js and Python print. */
 const secretField = new RegExp(`(${secretEnd}["']? ?[:=] ?b?(["']))(?:\\\\.|(?!\\2)[^\\\\\\n]){1,10000}(?=\\2)`, 'gi');
+/** As a shell prints it with `set -x`. */
+const secretVariable = /(\b[A-Z_]{0,40}(?:PASSWORD|PASSWD|SECRET|TOKEN|_KEY)=)[^\s"'&]+/g;
 const secretHeader = /(authorization: ?(?:basic|bearer|token) |-api-key: ?)[\w.~+/=-]+/gi;
 const headersName = /headers$/i;
 /** The headers by which code decides on a retry, or finds a request in another system's log. */
@@ -48,7 +50,10 @@ export function withoutUrlSecrets(text: string): string {
  * fields of an error's copy get only `withoutUrlSecrets`, because code decides by them.
  */
 export function withoutPrintedSecrets(text: string): string {
-  return withoutUrlSecrets(text).replace(secretField, '$1[redacted]').replace(secretHeader, '$1[redacted]');
+  return [secretField, secretVariable, secretHeader].reduce(
+    (rest, secret) => rest.replace(secret, '$1[redacted]'),
+    withoutUrlSecrets(text),
+  );
 }
 
 function usefulHeaders(headers: object): object {

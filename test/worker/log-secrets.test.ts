@@ -12,6 +12,7 @@ const hidden = {
   "{'Authorization': 'Bearer hush', 'Accept': '*/*'}": "{'Authorization': '[redacted]', 'Accept': '*/*'}",
   "Settings(host='db', client_secret=b'hush')": "Settings(host='db', client_secret=b'[redacted]')",
   '> Authorization: Basic aHVzaA==': '> Authorization: Basic [redacted]',
+  '+ PGPASSWORD=hush psql': '+ PGPASSWORD=[redacted] psql',
   'x-goog-api-key: hush': 'x-goog-api-key: [redacted]',
 };
 const shown = ['password: is too short', 'authorization: denied', '{"password":""}', '{"tokens":"12"}'];

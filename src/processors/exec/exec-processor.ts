@@ -1,6 +1,8 @@
 /** The processor `exec`: checks that the operator allows a run's command, executes it, and reports the outcome. */
+
 import { isAbsolute } from 'node:path';
 import { z } from 'zod';
+import { withoutPrintedSecrets } from '../../base/credentials.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { payloadText } from '../../model/payload.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -177,7 +179,10 @@ function resultOf(
   const isSuccess = code !== null && args.success.includes(code);
   if (isSuccess && end.leftovers === '') {
     const { notes } = output;
-    const [stdout, stderr] = [output.stdout, output.stderr].map((text) => fitted(text, streamBytesMax, 'end'));
+    // Standard output is the command's value, which others may need as it is.
+    const [stdout, stderr] = [output.stdout, withoutPrintedSecrets(output.stderr)].map((text) =>
+      fitted(text, streamBytesMax, 'end'),
+    );
     return { exitCode: code, stdout, stderr, ...(notes.length === 0 ? {} : { notes }) };
   }
   // A command that has succeeded but left processes behind has done its work, which a retry would repeat.
