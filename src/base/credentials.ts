@@ -10,7 +10,8 @@ const secretName = new RegExp(`(?:${secretEnd}|^auth|^_header)$`, 'i');
 /** A field with such a name and a quoted value, as in JSON or in what Node.js and Python print. */
 const secretField = new RegExp(`(${secretEnd}["']? ?[:=] ?b?(["']))(?:\\\\.|(?!\\2)[^\\\\\\n]){1,10000}(?=\\2)`, 'gi');
 /** As a shell prints it with `set -x`. */
-const secretVariable = /(\b[A-Z_]{0,40}(?:PASSWORD|PASSWD|SECRET|TOKEN|_KEY)=)[^\s"'&]+/g;
+const secretVariable =
+  /(\b[A-Z_]{0,40}(?:PASSWORD|PASSWD|SECRET|(?<!RUN_LEASE_)TOKEN|(?:API|ACCESS|PRIVATE|SECRET)_?KEY)=)[^\s"'&]+/g;
 const secretHeader = /(authorization: ?(?:basic|bearer|token) |-api-key: ?)[\w.~+/=-]+/gi;
 const headersName = /headers$/i;
 /** The headers by which code decides on a retry, or finds a request in another system's log. */

@@ -68,6 +68,11 @@ t.test('arguments, variables, folder and input arrive as they were given', async
   t.equal(await firstLine(id), `[a b][$(id)][; rm x][][7][*]${folder}`);
 });
 
+t.test("a traced secret is neither in the log nor in the result's stderr", async (t) => {
+  const { id, value } = await run({ command: script('traced.sh', 'set -x; PGPASSWORD=hush true') });
+  t.match([await firstLine(id), (value as { stderr: string }).stderr], Array(2).fill(/^\+ PGPASSWORD=\[redacted\]/));
+});
+
 t.test('a command gets the plain JSON of dates, sets and large integers', async (t) => {
   const command = script('plain.sh', 'printf "[%s]" "$@" "$REPORT_DAY"; cat');
   const [date, iso] = [new Date(0), '1970-01-01T00:00:00.000Z'];
