@@ -2,7 +2,7 @@ import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { hasBegun, lackedBits, taskOf } from '../../derived/fixed-settings.js';
 import { Place } from '../../tables/runs/run-table.js';
 import type { ShardState } from '../../tables/shard-state.js';
-import type { Owner } from '../shared/owner.js';
+import type { Owner, Unplaced } from '../shared/owner.js';
 import { type Hold, Stage } from './hold.js';
 
 /** A run that lacks fixed settings of its task stays READY, but gets no lease. See preparations.ts. */
@@ -31,16 +31,30 @@ export const preparationHold: Hold = {
 export const earlierKeyHold: Hold = {
   stages: Stage.QUEUED,
   concerns: (_state, { preparations: { unplaced } }, { app }) => unplaced.size > 0 && unplaced.has(app.id),
-  check: (state, owner, row) => (awaitedTask(state, owner, row) === undefined ? 'start' : 'wait'),
+  check(state, owner, row) {
+    const earlier = awaitedRun(state, owner, row);
+    if (earlier === undefined) return 'start';
+    return earlier.isStranded && owner.preparations.stranded.hold(row, earlier.run) ? 'moved' : 'wait';
+  },
   reason(state, owner, row) {
-    const processor = awaitedTask(state, owner, row);
-    return processor === undefined ? undefined : { code: 'earlierKey', processor };
+    const earlier = awaitedRun(state, owner, row);
+    return earlier && { code: 'earlierKey', processor: earlier.task.name };
   },
 };
 
-function awaitedTask(state: ShardState, { preparations }: Owner, row: number): string | undefined {
+/** Has the runs that `earlierKeyHold` has taken out of their queues. See stranded-runs.ts. */
+export const strandedHold: Hold = {
+  stages: Stage.TAKEN,
+  reason: earlierKeyHold.reason,
+  eachDue(_state, { preparations }, visit) {
+    for (const row of preparations.stranded.rows()) visit(row, 1);
+  },
+  giveBack: ({ preparations }) => preparations.stranded.giveBack(),
+};
+
+function awaitedRun(state: ShardState, { preparations }: Owner, row: number): Unplaced | undefined {
   const { runs, queues } = state;
   const earlier = preparations.unplaced.get(queues.of(row).app.id);
   if (earlier === undefined || earlier.run >= runs.id.get(row)) return undefined;
-  return runs.policyOf(row)?.ordered && !hasBegun(state, row) ? earlier.task.name : undefined;
+  return runs.policyOf(row)?.ordered && !hasBegun(state, row) ? earlier : undefined;
 }

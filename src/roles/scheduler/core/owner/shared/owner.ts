@@ -53,7 +53,8 @@ export interface Owner {
     hold(row: number): void;
     oldest(): Iterable<number>;
     unfinished(): TaskEntry[];
-    readonly unplaced: ReadonlyMap<number, { readonly run: number; readonly task: TaskEntry }>;
+    readonly unplaced: ReadonlyMap<number, Unplaced>;
+    readonly stranded: { hold(row: number, behind: number): boolean; rows(): Iterable<number>; giveBack(): void };
   };
   readonly mismatches: Mismatches;
   readonly widerWorkers: WiderWorkers;
@@ -75,4 +76,12 @@ export interface Owner {
   isClosed(queue: ReadyQueue): boolean;
   /** What an unfinished run waits for. */
   waitReason(row: number): OwnReason | undefined;
+}
+
+/** The oldest run of an app that has yet to join an ordered key. `run` is -1 until that run has been found. */
+export interface Unplaced {
+  readonly run: number;
+  readonly task: TaskEntry;
+  /** Its task has no worker. */
+  readonly isStranded: boolean;
 }

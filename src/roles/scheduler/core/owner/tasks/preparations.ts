@@ -6,7 +6,7 @@
  * change of the declaration, and when a task has workers again. The runs of a task are taken in the order of their ids.
  *
  * A run of an ordered task may turn out to have any key. So while it is being prepared, the later ordered runs of its app
- * don't begin. A task whose workers are away holds nothing back, or one forgotten run could stop all order in its app.
+ * don't begin. If its task has no worker, stranded-runs.ts limits that wait.
  */
 
 import { NumberList } from '../../../../../base/number-list.js';
@@ -21,8 +21,9 @@ import type { ShardState } from '../../tables/shard-state.js';
 import type { TaskEntry } from '../../tables/tasks/task-table.js';
 import type { Shortage } from '../decisions/shortage.js';
 import type { Session } from '../sessions/session.js';
-import type { Owner } from '../shared/owner.js';
+import type { Owner, Unplaced } from '../shared/owner.js';
 import { Inquiries, type Inquiry } from './inquiries.js';
+import { type Absence, awaitsOrderedKey, StrandedRuns, strandedError } from './stranded-runs.js';
 
 const { RunState } = taskd;
 /** At most this many runs of a task are being prepared. */
@@ -32,12 +33,6 @@ const visitsMax = 4_096;
 const scanStepsMax = 128;
 const reviewMs = 1_000;
 
-/** The oldest run of an app that has yet to join an ordered key. `run` is -1 until that run has been found. */
-export interface Unplaced {
-  readonly run: number;
-  readonly task: TaskEntry;
-}
-
 /** The runs of one task that lack settings. A run may be listed twice, or lack nothing any more. */
 class Backlog {
   /** By the id of the run, in the order of the list. */
@@ -45,6 +40,8 @@ class Backlog {
   isScanned = false;
   /** True if runs were left out because memory was full. */
   hasSkipped = false;
+  /** Set if the task is ordered and has no worker. Only its stranded runs count then. */
+  absence: Absence | undefined;
   #front: { readonly length: number; at(index: number): number | undefined } = [];
   #taken = 0;
   #back = new NumberList();
@@ -83,6 +80,7 @@ class Backlog {
 
 export class Preparations {
   readonly inquiries: Inquiries;
+  readonly stranded: StrandedRuns;
   /** By the id of the app, as of the last `decide`. */
   readonly unplaced: Map<number, Unplaced> = new Map<number, Unplaced>();
   readonly #state: ShardState;
@@ -103,6 +101,7 @@ export class Preparations {
     this.#owner = owner;
     this.#waiting = waiting;
     this.inquiries = new Inquiries(state, owner);
+    this.stranded = new StrandedRuns(state, owner);
   }
 
   activate(): void {
@@ -151,29 +150,35 @@ export class Preparations {
     this.#prepare(shortage);
     if (this.unplaced.size + this.#written.length + this.#backlogs.size + this.#unscanned.size > 0)
       this.#findUnplaced();
+    this.stranded.review(this.#oldestStranded);
   }
+
+  readonly #oldestStranded = (appId: number): number | undefined => {
+    const oldest = this.unplaced.get(appId);
+    return oldest?.isStranded ? oldest.run : undefined;
+  };
 
   #findUnplaced(): void {
     const { runs } = this.#state;
     const { decisions } = this.#owner;
     this.unplaced.clear();
     this.#written = this.#written.filter(({ run }) => runs.find(run) !== 0 && decisions.isPending(runs.find(run)));
-    const note = (run: number, task: TaskEntry): void => {
+    const note = (run: number, task: TaskEntry, isStranded = false): void => {
       if (run < (this.unplaced.get(task.appId)?.run ?? Number.POSITIVE_INFINITY))
-        this.unplaced.set(task.appId, { run, task });
+        this.unplaced.set(task.appId, { run, task, isStranded });
     };
     const lacksPlace = (run: number): boolean => {
       const row = runs.find(run);
       return row !== 0 && (lackedBits(this.#state, row) & (Bit.key | Bit.ordered)) !== 0;
     };
-    for (const { run, task } of this.#written) if (lacksPlace(run)) note(run, task);
+    for (const { run, task, isStranded } of this.#written) if (lacksPlace(run)) note(run, task, isStranded);
     for (const [task, backlog] of this.#backlogs) {
       if ((task.bits & Bit.ordered) === 0) continue;
       const run = backlog.isScanned ? (backlog.open.keys().find(lacksPlace) ?? backlog.next) : -1;
-      if (run !== undefined) note(run, task);
+      if (run !== undefined) note(run, task, backlog.isScanned && backlog.absence !== undefined);
     }
     for (const task of this.#unscanned) {
-      if ((task.bits & Bit.ordered) === 0 || !this.#hasRuns(task) || this.#workersFor(task) === undefined) continue;
+      if ((task.bits & Bit.ordered) === 0 || !this.#hasRuns(task)) continue;
       note(-1, task);
       this.#reviewAtMs = 0;
       decisions.leaveWork();
@@ -195,12 +200,16 @@ export class Preparations {
       }
       this.#backlogs.delete(task);
       const workers = this.#workersFor(task);
-      if (workers === undefined || (backlog.hasSkipped && !isFull)) {
+      if ((workers === undefined) !== (backlog.absence !== undefined) || (backlog.hasSkipped && !isFull)) {
         this.declared(task);
-        continue;
+      } else if (workers === undefined) {
+        if (backlog.isScanned) this.#endOverdue(task, backlog);
+        // Its other runs need a scan when it has workers again.
+        if (this.#hasRuns(task)) this.#backlogs.set(task, backlog);
+      } else {
+        if (backlog.isScanned) this.#advance(task, backlog, workers, isFull);
+        if (!backlog.isEmpty || !backlog.isScanned || backlog.hasSkipped) this.#backlogs.set(task, backlog);
       }
-      if (backlog.isScanned) this.#advance(task, backlog, workers, isFull);
-      if (!backlog.isEmpty || !backlog.isScanned || backlog.hasSkipped) this.#backlogs.set(task, backlog);
     }
   }
 
@@ -233,9 +242,10 @@ export class Preparations {
     const backlogs = new Map<TaskEntry, Backlog>();
     for (const task of this.#unscanned) {
       const hasRuns = this.#hasRuns(task);
-      if (hasRuns && this.#workersFor(task) === undefined) continue;
+      const isAway = hasRuns && this.#workersFor(task) === undefined;
+      if (isAway && (task.bits & Bit.ordered) === 0) continue;
       this.#unscanned.delete(task);
-      if (hasRuns) backlogs.set(task, new Backlog());
+      if (hasRuns) backlogs.set(task, Object.assign(new Backlog(), { absence: isAway ? {} : undefined }));
     }
     for (const [task, backlog] of backlogs) this.#backlogs.set(task, backlog);
     if (backlogs.size > 0) this.#scan = this.#scanning(backlogs, this.#state.nextOffset);
@@ -298,8 +308,28 @@ export class Preparations {
       const message = { ...fields, epoch: ownership.epoch, run, hash: task.newest!, argumentsAt: inquiry.argumentsAt };
       decisions.addOnRun(row, taskd.RecordType.RUN_PREPARED, taskd.RunPrepared.encode(message).finish());
       inquiry.isWritten = true;
-      if (task.bits & Bit.ordered) this.#written.push({ run, task });
+      if (task.bits & Bit.ordered) this.#written.push({ run, task, isStranded: false });
       if (isPostponed) open.delete(run);
+    }
+  }
+
+  /** Makes dead letters of the overdue runs, and goes on to the first other run that is stranded. */
+  #endOverdue(task: TaskEntry, backlog: Backlog): void {
+    const { runs, ownership } = this.#state;
+    const { decisions } = this.#owner;
+    for (let run = backlog.next; run !== undefined; backlog.take(), run = backlog.next) {
+      if (++this.#visits >= visitsMax) {
+        decisions.leaveWork();
+        return;
+      }
+      const row = this.#rowOf(run, task);
+      if (row === 0 || !awaitsOrderedKey(this.#state, row, task)) continue;
+      if (!this.stranded.isOverdue(task, backlog.absence!, run) || decisions.isPending(row)) return;
+      if (decisions.room === 0) return;
+      const error = strandedError(task);
+      const message = { epoch: ownership.epoch, run, hash: task.newest!, argumentsAt: runs.argumentsAt(row), error };
+      decisions.addOnRun(row, taskd.RecordType.RUN_PREPARED, taskd.RunPrepared.encode(message).finish());
+      this.#written.push({ run, task, isStranded: true });
     }
   }
 

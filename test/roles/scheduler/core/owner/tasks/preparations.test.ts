@@ -159,9 +159,8 @@ t.test('a backlog keeps its order when the first worker comes, and when one retu
   t.end();
 });
 
-t.test('a task without workers holds no other task back, and its runs wait for one that has begun', (t) => {
+t.test('the runs of a task that was not known to be ordered wait for one that has begun', (t) => {
   const shard = DeclaredShard.owned();
-  shard.stop(shard.start(ordered));
   shard.start({ ...ordered, name: 'q' });
   const byName = [shard.submit('acme'), shard.submit('acme')];
   const begun = withTask(shard, 'q');
