@@ -58,11 +58,14 @@ export function withCompleted<R>(
 export type Field = readonly [path: Path, value: unknown];
 
 /** Returns the fields that `withCompleted` would store, among those that the schema has `added` to its `output`. */
-export async function addedFields(sending: Sending, output: unknown, added: readonly Change[]): Promise<Field[]> {
+export function addedFields(sending: Sending, output: unknown, added: readonly Change[]): Field[] | Promise<Field[]> {
   const decoded = (bytes: Uint8Array): unknown => decodePayload(bytes, sending.what, sending.format);
-  const completed = await new Completion(sending, output).with(added);
-  const changes = changesBetween(decoded(sending.bytes), decoded(completed));
-  return changes.filter(isAddition).map(({ path, after }) => [path, after]);
+  const fieldsOf = (bytes: Uint8Array): Field[] => {
+    const changes = bytes === sending.bytes ? [] : changesBetween(decoded(sending.bytes), decoded(bytes));
+    return changes.filter(isAddition).map(({ path, after }) => [path, after]);
+  };
+  const completed = new Completion(sending, output).with(added);
+  return completed instanceof Promise ? completed.then(fieldsOf) : fieldsOf(completed);
 }
 
 export const isAddition = ({ before }: Change): boolean => before === undefined;

@@ -19,7 +19,7 @@ export const waitNamesMax = 100;
 export const leftArtifactsMax = 1_000;
 /** Maximum size of a run's status. */
 export const statusBytesMax: number = 64 * 1024;
-/** Maximum size of `Accepted.defaults`. */
+/** Maximum size of `RunStep.defaults`. Larger ones are an artifact. */
 export const defaultsBytesMax: number = 16 * 1024;
 /** How long a signal's idempotency key, and its reply, hold across restarts and next runs. */
 export const signalKeyMs = 86_400_000;

@@ -630,8 +630,8 @@ function wake(driver: LeaseDriver): void {
   driver.wake();
 }
 
-function mayBeAhead({ timeoutMs, argumentsArtifact }: Attempt): boolean {
-  return argumentsArtifact === '' && (timeoutMs === 0 || timeoutMs >= aheadTimeoutMsMin);
+function mayBeAhead({ timeoutMs, needsLoad }: Attempt): boolean {
+  return !needsLoad && (timeoutMs === 0 || timeoutMs >= aheadTimeoutMsMin);
 }
 
 function leaseList(shard: number, leases: readonly Attempt[]): { shard: number; runs: number[]; tokens: number[] } {

@@ -4,6 +4,7 @@ import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { checkedIdempotencyKey } from '../model/job-definition.js';
 import type { Computable } from '../model/lack-labels.js';
 import { runPolicyOf } from '../model/policy.js';
+import { defaultsBytesMax } from '../model/steps.js';
 import { attached } from '../model/values/detached.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { answerPreparations } from '../net/wire/methods.js';
@@ -12,17 +13,19 @@ import type { PayloadStore } from './attempts/attempt-artifacts.js';
 import { errorTextMax } from './attempts/run-error.js';
 import type { SessionConnection } from './owner-link.js';
 
-/** An answer has at most about 16 KB, so this many fit into a frame. */
-const answersMax = 32;
+/** An answer has at most about 32 KB, so this many fit into a frame. */
+const answersMax = 16;
 const failureLengthMax = 1_000;
 /** Maximum time spent on answers before yielding to the event loop. */
 const turnMs = 10;
 /** Each may be large, so only this many arguments are loaded at a time. */
 const loadsMax = 4;
 
+/** Here and in `Asked`, `defaults` may have any size. */
 export type Prepared = Omit<taskd.PreparationAnswer.$Properties, 'number' | 'problem'>;
 
-export type Asked = Pick<taskd.Preparation, 'processor' | 'arguments' | 'settings'>;
+export type Asked = Pick<taskd.Preparation, 'processor' | 'arguments' | 'settings'> &
+  Pick<taskd.Preparation.$Properties, 'defaults'>;
 
 /** Returns the field of an answer for what a task's function has returned. Throws INVALID for an invalid value. */
 export function preparedValue(setting: Computable, value: unknown): Prepared {
@@ -64,7 +67,8 @@ export class Preparer {
     for (const request of requests) {
       // The arguments point into a reused receive buffer.
       request.arguments = new Uint8Array(attached(request.arguments, request.trailer));
-      (request.argumentsArtifact === '' ? work.inline : work.large).push(request);
+      request.defaults = new Uint8Array(request.defaults);
+      (request.argumentsArtifact || request.defaultsArtifact ? work.large : work.inline).push(request);
     }
   }
 
@@ -99,32 +103,45 @@ export class Preparer {
   }
 
   async #loadAndAnswer(work: Work, request: taskd.Preparation): Promise<void> {
-    const { number, processor, settings, argumentsArtifact, arguments: trailer } = request;
     work.loads++;
-    const prepared = await this.#payloads
-      .load(argumentsArtifact)
-      .then(
-        (args) =>
-          work === this.#work
-            ? this.#call(work, { processor, settings, arguments: attached(args, trailer) })
-            : { isReturned: true },
-        unloaded,
-      );
+    const prepared = await this.#loaded(request).then(
+      (asked) => (work === this.#work ? this.#call(work, asked) : { isReturned: true }),
+      (error: unknown) => failedTransfer(error, "the arguments can't be read"),
+    );
     work.loads--;
-    this.#answer(work, number, prepared);
+    this.#answer(work, request.number, prepared);
   }
 
-  #answer({ answers }: Work, number: number, prepared: Prepared): void {
+  async #loaded(request: taskd.Preparation): Promise<Asked> {
+    const { processor, settings, argumentsArtifact, defaultsArtifact } = request;
+    let { arguments: args, defaults } = request;
+    // Beside an artifact, the field has its trailer.
+    if (argumentsArtifact !== '') args = attached(await this.#payloads.load(argumentsArtifact), args);
+    if (defaultsArtifact !== '') defaults = await this.#payloads.load(defaultsArtifact);
+    return { processor, settings, arguments: args, defaults };
+  }
+
+  #answer(work: Work, number: number, prepared: Prepared): void {
+    if ((prepared.defaults?.length ?? 0) > defaultsBytesMax) {
+      void this.#payloads
+        .store(prepared.defaults!)
+        .then(
+          (defaultsArtifact) => ({ ...prepared, defaults: null, defaultsArtifact }),
+          (error: unknown) => failedTransfer(error, "the defaults of the arguments can't be stored"),
+        )
+        .then((small) => this.#answer(work, number, small));
+      return;
+    }
     const refusal = prepared.refusal?.slice(0, errorTextMax) ?? null;
     const failures =
       prepared.failures?.map((each) => ({ ...each, error: each.error!.slice(0, failureLengthMax) })) ?? null;
-    answers.push({ ...prepared, number, refusal, failures });
+    work.answers.push({ ...prepared, number, refusal, failures });
     this.#wake();
   }
 }
 
 /** Another worker may have a higher limit for the size. An outage of the artifact server ends by itself. */
-function unloaded(error: unknown): Prepared {
+function failedTransfer(error: unknown, problem: string): Prepared {
   if (!isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.INVALID, ErrorCode.TOO_LARGE)) return { isReturned: true };
-  return { refusal: `the arguments can't be read: ${error.message}` };
+  return { refusal: `${problem}: ${error.message}` };
 }

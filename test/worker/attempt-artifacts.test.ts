@@ -23,7 +23,7 @@ function failingWith(error: TaskdError) {
 t.test("a transfer that waits for the broker says why, once, in the worker's log and the run's log", async (t) => {
   for (const isLoad of [true, false]) {
     const h = failingWith(new TaskdError(ErrorCode.NOT_SENT, 'no route to the broker'));
-    const transfer = isLoad ? h.artifacts.load(h.attempt) : h.artifacts.store(h.attempt, new Uint8Array(1));
+    const transfer = isLoad ? h.artifacts.load(h.attempt, 'digest') : h.artifacts.store(h.attempt, new Uint8Array(1));
     await h.clock.advance(10_000);
     const message = isLoad ? /arguments can't be loaded.*no route/ : /result can't be stored.*no route/;
     t.match(h.runLog, [message]);
@@ -38,7 +38,7 @@ t.test("a transfer that waits for the broker says why, once, in the worker's log
 t.test('a transfer waits while the cluster has no server for artifacts', async (t) => {
   const error = new TaskdError(ErrorCode.NOT_READY, 'artifacts need a server with --role=artifacts');
   const { artifacts, attempt, broker, clock, runLog } = failingWith(error);
-  const transfers = Promise.all([artifacts.load(attempt), artifacts.store(attempt, new Uint8Array(1))]);
+  const transfers = Promise.all([artifacts.load(attempt, 'digest'), artifacts.store(attempt, new Uint8Array(1))]);
   await clock.advance(60_000);
   t.match(runLog, [/--role=artifacts/, /--role=artifacts/]);
   delete broker.error;

@@ -179,6 +179,41 @@ def test_a_run_of_a_job_or_by_name_keeps_its_generated_defaults(
     assert not [each for each in caplog.messages if "is generated" in each]
 
 
+@pytest.mark.parametrize("lines", [1, 2_000])
+def test_keys_and_attempts_have_the_same_defaults_at_any_size(
+    client: taskd.Client, worker: taskd.Worker, app: str, lines: int
+) -> None:
+    seen: dict[str, set[str | None]] = {}
+
+    def text_of(order: Order) -> str:
+        return f"{order.id} {order.lines[-1].id}"
+
+    def note(ctx: taskd.Context | taskd.AsyncContext, order: Order) -> None:
+        seen.setdefault(ctx.run_id, {ctx.raw.get("key")} - {None}).add(text_of(order))
+        assert ctx.attempt == 2
+
+    @worker.task(attempts_max=2, delays=[0.01], key=text_of)
+    def keyed(ctx: taskd.Context, order: Order) -> None:
+        note(ctx, order)
+
+    @worker.task(attempts_max=2, delays=[0.01])
+    async def awaiting(ctx: taskd.AsyncContext, order: Order) -> None:
+        note(ctx, order)
+
+    @worker.task(attempts_max=2, delays=[0.01], batch=taskd.Batch(size=2, wait=0.01))
+    async def batch(contexts: list[taskd.AsyncContext], orders: list[Order]) -> list[None]:
+        for ctx, order in zip(contexts, orders, strict=True):
+            note(ctx, order)
+        return [None] * len(orders)
+
+    order: dict[str, Any] = {"lines": [{}] * lines}
+    with worker:
+        run_ids = [client.submit(app, name, {"order": order}) for name in ("keyed", "awaiting")]
+        for run_id in [*run_ids, client.submit(app, "batch", order)]:
+            client.result(run_id, timeout=60)
+    assert [len(each) for each in seen.values()] == [1, 1, 1]
+
+
 def test_a_child_by_name_keeps_its_generated_defaults_in_a_test() -> None:
     worker, seen = taskd.Worker("a"), []
 
@@ -196,16 +231,21 @@ def test_a_child_by_name_keeps_its_generated_defaults_in_a_test() -> None:
     assert second == first
 
 
+@dataclass
+class Opaque:
+    id: Any = field(default_factory=object)
+
+
 def test_a_generated_default_that_no_run_can_keep_is_named(
     client: taskd.Client, worker: taskd.Worker, app: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     @worker.task
-    def ship(ctx: taskd.Context, lines: list[Line]) -> None:
+    def ship(ctx: taskd.Context, lines: list[Opaque]) -> None:
         ctx.step("reserve", lambda _: None)
 
     with worker:
         for _ in range(2):
-            client.result(client.submit(app, "ship", {"lines": [{}] * 1_000}), timeout=60)
+            client.result(client.submit(app, "ship", {"lines": [{}]}), timeout=60)
     assert len([each for each in caplog.messages if ".id in the arguments is generated" in each]) == 1
 
 

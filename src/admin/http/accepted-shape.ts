@@ -20,7 +20,7 @@ export const accepted: z.ZodOptional<z.ZodType<AcceptedJson>> = namedObject('Acc
     .string()
     .refine((text) => Buffer.byteLength(text) <= defaultsBytesMax, `give at most ${defaultsBytesMax} bytes`)
     .optional()
-    .describe('What your schema has added to the arguments, as any text of up to 16 KiB. Later executions get it back'),
+    .describe('Up to 16 KiB. Prefer the operation "defaults", which stores them before your code executes'),
 })
   .optional()
   .describe(

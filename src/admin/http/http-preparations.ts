@@ -32,7 +32,7 @@ export class HttpPreparations {
     this.#clock = clock;
   }
 
-  readonly prepare: Prepare = ({ processor, arguments: bytes, settings }, signal) => {
+  readonly prepare: Prepare = ({ processor, arguments: bytes, defaults = null, settings }, signal) => {
     if (this.#isClosed || signal.aborted) return returned;
     const askedMs = this.#clock.monotonicMs();
     // Without this, the requests for a worker that never polls would pile up.
@@ -49,7 +49,7 @@ export class HttpPreparations {
         resolve(prepared);
       };
       signal.addEventListener('abort', giveBack);
-      this.#open.set(id, { id, processor, arguments: bytes, settings, askedMs, answer });
+      this.#open.set(id, { id, processor, arguments: bytes, defaults, settings, askedMs, answer });
       this.#endPoll?.();
     });
   };

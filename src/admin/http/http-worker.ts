@@ -379,6 +379,15 @@ export class HttpWorker {
     return roomBytes;
   }
 
+  /** Resolves when the run's defaults are on disk. */
+  async storeDefaults(token: number, defaults: string): Promise<void> {
+    const journalLink = AttemptContext.attemptOf(this.#requireRun(token).context).flow.link;
+    const text = `the defaults are not on disk after ${storeMsMax} ms: give the run up, and take it again`;
+    const late = (): Error => new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
+    const refusal = await failAfter(clock, storeMsMax, journalLink.storeDefaults(Buffer.from(defaults)), late);
+    if (refusal !== undefined) throw refused(refusal);
+  }
+
   /** Begins the throttle of `report` while the run goes on. Resolves when it is in force. */
   async throttle(token: number, { throttle, retryAfterMs }: Report): Promise<void> {
     const journalLink = AttemptContext.attemptOf(this.#requireRun(token).context).flow.link;

@@ -5,7 +5,6 @@
 import { ErrorCode, isTaskdError, mayRepeat } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
 import { type PayloadArtifact, storePayload } from '../../client/artifacts/payload-artifacts.js';
-import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse } from '../../runtime/waiting.js';
@@ -48,10 +47,10 @@ export class AttemptArtifacts {
     return this.#transferring.get(attempt) === 'storing';
   }
 
-  async load(attempt: Attempt): Promise<Uint8Array> {
+  /** Loads the arguments, or their defaults. */
+  async load(attempt: Attempt, digest: string): Promise<Uint8Array> {
     try {
-      const body = await this.#transfer(attempt, 'loading', () => this.#store.load(attempt.argumentsArtifact));
-      return attached(body, attempt.artifactTrailer);
+      return await this.#transfer(attempt, 'loading', () => this.#store.load(digest));
     } catch (cause) {
       // Other errors stay retryable. That includes TOO_LARGE: the next attempt may reach a worker with a higher limit.
       if (!isTaskdError(cause, ErrorCode.NOT_FOUND, ErrorCode.INVALID)) throw cause;

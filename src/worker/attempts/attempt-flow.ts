@@ -36,6 +36,8 @@ interface AttemptOfFlow
 export class AttemptFlow {
   start: JournalStart;
   defaults: StepDefaults = noDefaults;
+  /** See `JournalHead.defaults_artifact`. It is loaded into `start` before the processor is called. */
+  readonly defaultsArtifact: string | undefined;
   /** Created when the processor first uses a step. */
   execution: Execution | undefined;
   remote: RemoteSteps | undefined;
@@ -66,6 +68,7 @@ export class AttemptFlow {
 
   constructor(attempt: AttemptOfFlow, head?: taskd.JournalHead.$Properties) {
     this.#attempt = attempt;
+    this.defaultsArtifact = head?.defaultsArtifact || undefined;
     this.start = {
       length: head?.length ?? 0,
       shard: attempt.shard,

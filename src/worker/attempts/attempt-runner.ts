@@ -15,6 +15,7 @@ import { retryDelayMsMax } from '../../model/job-definition.js';
 import { type PayloadFormat, resultValue } from '../../model/payload.js';
 import { compensationMsMax } from '../../model/steps.js';
 import type { ThrownClasses } from '../../model/thrown-classes.js';
+import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { callHandler, type HandlerKind } from '../../runtime/node/who-awaits.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -68,7 +69,7 @@ export class AttemptRunner {
   readonly #retryRule: RetryRule | undefined;
   #ruleWarnedMs = Number.NEGATIVE_INFINITY;
   readonly #kind: HandlerKind<Attempt> = {
-    call: (attempt) => (attempt.argumentsArtifact === '' ? this.#call(attempt) : this.#loadAndCall(attempt)),
+    call: (attempt) => (attempt.needsLoad ? this.#loadAndCall(attempt) : this.#call(attempt)),
     returned: (attempt, value) => this.#returned(attempt, value),
     threw: (attempt, error) => this.#threw(attempt, error),
   };
@@ -98,7 +99,7 @@ export class AttemptRunner {
   /** Calls the attempt's processor. `LeaseCore` must have approved the start. */
   start(attempt: Attempt, now: number): void {
     attempt.startedMs = now;
-    if (attempt.argumentsArtifact === '') this.#startTimeout(attempt);
+    if (!attempt.needsLoad) this.#startTimeout(attempt);
     this.#events.started(attempt);
     if (attempt.phase !== LeasePhase.RUNNING) return;
     callHandler(attempt, this.#kind);
@@ -272,10 +273,16 @@ export class AttemptRunner {
   }
 
   async #loadAndCall(attempt: Attempt): Promise<unknown> {
-    const bytes = await this.artifacts.load(attempt);
+    const { argumentsArtifact, artifactTrailer, flow } = attempt;
+    if (argumentsArtifact !== '') {
+      attempt.setArguments(attached(await this.artifacts.load(attempt, argumentsArtifact), artifactTrailer));
+      flow.usedArtifact(argumentsArtifact, artifactTrailer);
+    }
+    if (flow.defaultsArtifact !== undefined) {
+      flow.start = { ...flow.start, defaults: await this.artifacts.load(attempt, flow.defaultsArtifact) };
+      flow.usedArtifact(flow.defaultsArtifact);
+    }
     if (attempt.stopped !== undefined) throw attempt.stopped;
-    attempt.setArguments(bytes);
-    attempt.flow.usedArtifact(attempt.argumentsArtifact, attempt.artifactTrailer);
     this.#startTimeout(attempt);
     return await this.#callLater(attempt, () => this.#call(attempt));
   }

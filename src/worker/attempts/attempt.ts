@@ -114,6 +114,12 @@ export class Attempt extends DispatchedLease {
     else this.#bytes = new Uint8Array(bytes);
   }
 
+  /** True if artifacts must be loaded before the processor is called. */
+  get needsLoad(): boolean {
+    if (this.argumentsArtifact !== '') return true;
+    return this.#flow?.defaultsArtifact !== undefined && this.adoption?.earlier === undefined;
+  }
+
   /** The payload of the arguments, if it has types. */
   get typedArguments(): Uint8Array | undefined {
     return hasTrailer(this.#bytes) ? this.#bytes : undefined;

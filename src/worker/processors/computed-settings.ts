@@ -1,15 +1,18 @@
 /** Calls the functions with which a task computes the keys, the labels and the budgets of a run that lacks them. */
 
 import type { Logger } from '../../base/logger.js';
+import { changesBetween, type Path, snapshotOf } from '../../base/value-changes.js';
+import { isAddition, type Sending } from '../../model/completed-payload.js';
 import { type DeclaredTask, formatOfArguments, partsOf } from '../../model/declared-task.js';
 import { computables, failureWarning } from '../../model/lack-labels.js';
-import { argumentBytes, type PayloadFormat } from '../../model/payload.js';
+import { argumentBytes, decodePayload, type PayloadFormat } from '../../model/payload.js';
 import { arrivalOf, withParsed } from '../../model/schema-check.js';
 import type { StandardSchema } from '../../model/standard-schema.js';
 import type { Clock } from '../../runtime/clock.js';
 import { failureReport } from '../attempts/report.js';
 import { NonRetryable } from '../attempts/run-error.js';
-import { type Prepare, type Prepared, preparedValue } from '../preparer.js';
+import { type Asked, type Prepare, type Prepared, preparedValue } from '../preparer.js';
+import { CompletedArguments } from './completed-arguments.js';
 
 /** The time limit for an asynchronous schema. */
 const schemaMsMax = 30_000;
@@ -22,21 +25,39 @@ export function preparingWith(
   format: PayloadFormat,
 ): Prepare {
   const byName = new Map(tasks.map((task) => [task.name, task]));
-  return ({ processor: name, arguments: bytes, settings }, signal) => {
+  return ({ processor: name, arguments: bytes, defaults, settings }, signal) => {
     const task = byName.get(name);
     if (task === undefined) return { refusal: `the worker has no task "${name}"` };
     const compute = (args: unknown): Prepared => computedBy(task, args, settings, logger);
     try {
       const { schema, bytes: takesBytes } = partsOf(task).processor;
       if (takesBytes === true) return compute(argumentBytes(bytes, format));
-      const arrival = arrivalOf(bytes, 'the arguments', formatOfArguments(task, format));
-      if (schema === undefined) return compute(arrival.value);
-      const prepared = withParsed(schema as StandardSchema, arrival, compute, mismatch);
+      const given = { bytes, what: 'the arguments', format: formatOfArguments(task, format) };
+      if (schema === undefined) return compute(decodePayload(bytes, given.what, given.format));
+      const prepared = withDefaults({ ...given, schema: schema as StandardSchema }, defaults, compute);
       return 'then' in prepared ? inTime(clock, prepared, signal) : prepared;
     } catch (error) {
       return refusalFor(error);
     }
   };
+}
+
+/** Adds the defaults that the schema generates to the answer, so that the run's attempts get the same values. */
+function withDefaults(
+  given: Sending,
+  stored: Asked['defaults'],
+  compute: (args: unknown) => Prepared,
+): Prepared | Promise<Prepared> {
+  const completed = new CompletedArguments(given, stored);
+  const arrival = arrivalOf(completed.bytes, given.what, given.format);
+  const restored = snapshotOf(arrival.value);
+  const answer = (parsed: unknown, places?: readonly Path[]): Prepared | Promise<Prepared> => {
+    const input = places === undefined ? restored : arrival.plain()!(places);
+    const found = completed.newDefaults(parsed, changesBetween(input, parsed).filter(isAddition));
+    const computed = (defaults?: Uint8Array): Prepared => ({ ...compute(parsed), ...(defaults && { defaults }) });
+    return found instanceof Promise ? found.then(computed) : computed(found);
+  };
+  return withParsed(given.schema, arrival, answer, mismatch) as Prepared | Promise<Prepared>;
 }
 
 const mismatch = (problem: string): Error => new NonRetryable(problem);

@@ -25,6 +25,7 @@ type Request =
   | { readonly method: 'awaitsInStep'; readonly callIds: readonly number[] }
   | { readonly method: 'throttle'; readonly budget: string; readonly delayMs: number }
   | { readonly method: 'store'; readonly steps: readonly Step[] }
+  | { readonly method: 'storeDefaults'; readonly defaults: Uint8Array }
   | { readonly method: 'read'; readonly from: number }
   | { readonly method: 'load'; readonly place: ValuePlace }
   | { readonly method: 'linger'; readonly limitMs: number; readonly mayBeAtWork: boolean };
@@ -76,6 +77,10 @@ export class RemoteJournal implements JournalLink {
 
   store(steps: readonly Step[]): Promise<StoreAnswer> {
     return this.#call({ method: 'store', steps });
+  }
+
+  storeDefaults(defaults: Uint8Array): Promise<Refusal | undefined> {
+    return this.#call({ method: 'storeDefaults', defaults });
   }
 
   read(from: number): Promise<JournalPage> {
@@ -194,6 +199,8 @@ export class HostSteps implements RemoteSteps {
         return performPayment(link.payments(), request);
       case 'store':
         return link.store(request.steps);
+      case 'storeDefaults':
+        return link.storeDefaults(request.defaults);
       case 'read':
         return link.read(request.from);
       case 'load':

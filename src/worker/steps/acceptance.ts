@@ -1,4 +1,4 @@
-/** Collects what the schemas of an execution have accepted unchanged or added, until that is stored. See `Accepted` in scheduler-records.proto. */
+/** Collects what the schemas of an execution have accepted unchanged, until that is stored. See `Accepted` in scheduler-records.proto. */
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { JournalLink, Step, StoreAnswer } from './journal-link.js';
 
@@ -7,16 +7,6 @@ export type Accepted = taskd.Accepted.$Properties;
 export class Acceptance {
   /** What is not stored yet. It goes with the next step, or else with the report. */
   unstored: Accepted | undefined;
-  /** Adds the defaults. Only a run that may be executed again needs them, so `gather` calls this. */
-  addDefaults: (() => Promise<void>) | undefined;
-  #gathering: Promise<void> | undefined;
-
-  /** Call this before a store, and before the report of a failure. Never rejects. */
-  gather(): Promise<void> | undefined {
-    const { addDefaults } = this;
-    this.addDefaults = undefined;
-    return (this.#gathering ??= addDefaults?.().then(() => (this.#gathering = undefined)));
-  }
 
   add({ hasArguments, waits, defaults }: Accepted): void {
     const unstored = (this.unstored ??= {});
@@ -27,8 +17,6 @@ export class Acceptance {
 
   /** Like `JournalLink.store`. */
   store(link: JournalLink, steps: readonly Step[]): Promise<StoreAnswer> {
-    const gathering = this.gather();
-    if (gathering !== undefined) return gathering.then(() => this.store(link, steps));
     const accepted = this.unstored;
     if (accepted === undefined) return link.store(steps);
     this.unstored = undefined;

@@ -136,6 +136,8 @@ export interface JournalLink {
   isHeld?(): Promise<boolean>;
   /** Resolves when the steps are on disk. */
   store(steps: readonly Step[]): Promise<StoreAnswer>;
+  /** Resolves when the run's defaults are on disk, or with the reason why they aren't. See `RunStep.defaults`. */
+  storeDefaults(defaults: Uint8Array): Promise<Refusal | undefined>;
   /** Returns entries from the index `from` on. If there is none, waits for one; it may give up, and return none. */
   read(from: number): Promise<JournalPage>;
   /** Gives the value of any entry that `isLoadable`. A link without this method leaves no value out. */

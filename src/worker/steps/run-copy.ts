@@ -78,7 +78,11 @@ export class RunCopy implements Pick<JournalLink, 'store' | 'read'> {
         if (loaded === undefined || loaded.fullBytes !== undefined) return undefined;
         step.value = attached(loaded.bytes, step.value);
       }
-      return new RunCopy(run, journal.head, entries, await upstreamOf(runs, run));
+      const { defaultsArtifact } = journal.head;
+      const defaults = defaultsArtifact ? await runs.payloads.load(run.app, defaultsArtifact) : undefined;
+      if (defaultsArtifact && (defaults === undefined || defaults.fullBytes !== undefined)) return undefined;
+      const head = defaults ? { ...journal.head, defaults: defaults.bytes } : journal.head;
+      return new RunCopy(run, head, entries, await upstreamOf(runs, run));
     } catch (error) {
       if (isTaskdError(error, ErrorCode.NOT_FOUND)) return undefined;
       throw error;

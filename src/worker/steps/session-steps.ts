@@ -12,7 +12,9 @@ import { thrownMessage } from '../../base/thrown.js';
 import { storePayload } from '../../client/artifacts/payload-artifacts.js';
 import type { PayloadFormat } from '../../model/payload.js';
 import { releaseFor } from '../../model/releases.js';
+import { replayRulesCancels } from '../../model/replay-rules.js';
 import { rulesOfEntry } from '../../model/step-kinds.js';
+import { defaultsBytesMax } from '../../model/steps.js';
 import type { ThrownClasses } from '../../model/thrown-classes.js';
 import { attached } from '../../model/values/detached.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -57,6 +59,7 @@ const pollMs = 5_000;
 /** Maximum number of reads in progress, so that the connection has room for pings and steps. */
 const readsMax = 2_048;
 const unreadable = "the run's stored steps can't be read";
+const defaultsNotStored = "the defaults that the schema has added to the arguments can't be stored";
 const warningMs = 10_000;
 const notStored = "steps can't be stored; their runs wait, and the worker tries again";
 /** How long a draining worker repeats a call that an execution needs. It then hands the run back. */
@@ -119,6 +122,8 @@ interface Read {
 interface Sending {
   readonly lease: Lease;
   readonly steps: Step[];
+  /** Instead of steps. */
+  readonly defaults?: Pick<taskd.LeaseSteps.$Properties, 'defaults' | 'defaultsArtifact'>;
   readonly bytes: number;
   readonly resolve: (answer: StoreAnswer) => void;
 }
@@ -194,6 +199,7 @@ export class SessionSteps implements StepHost<Attempt> {
       permit: () => (this.#isInformed(lease) ? undefined : this.#untilInformed(lease)),
       isHeld: () => this.#isHeld(lease),
       store: (steps) => this.#store(lease, steps),
+      storeDefaults: (defaults) => this.#storeDefaults(lease, defaults),
       read: (from) => this.#read(lease, from),
       load: (place) => this.#load(lease, place),
       awaitsInStep: (calls) => this.#events.awaitsInStep(attempt, calls),
@@ -378,6 +384,22 @@ export class SessionSteps implements StepHost<Attempt> {
     return new Promise((resolve) => this.#enqueue({ lease, steps, bytes, resolve }));
   }
 
+  async #storeDefaults(lease: Lease, given: Uint8Array): Promise<Refusal | undefined> {
+    try {
+      const upload = (): Promise<string> => this.#persist(lease, () => this.#payloads.store(given));
+      const defaultsArtifact = given.length > defaultsBytesMax ? await upload() : undefined;
+      if (defaultsArtifact) lease.attempt.flow.usedArtifact(defaultsArtifact);
+      const defaults = defaultsArtifact ? { defaultsArtifact } : { defaults: given };
+      const bytes = 128 + (defaults.defaults?.length ?? 0);
+      const { refusal } = await new Promise<StoreAnswer>((resolve) =>
+        this.#enqueue({ lease, steps: [], defaults, bytes, resolve }),
+      );
+      return refusal && { ...refusal, message: `${defaultsNotStored}: ${refusal.message}` };
+    } catch (error) {
+      return refusalOf(error, defaultsNotStored);
+    }
+  }
+
   /** The HTTP API also works while the servers' upgrade is incomplete. An older scheduler would store a step without the fields that it doesn't know. */
   async #rulesRefusal(lease: Lease, steps: readonly Step[]): Promise<Refusal | undefined> {
     try {
@@ -453,8 +475,8 @@ export class SessionSteps implements StepHost<Attempt> {
 
   #send(part: readonly Sending[]): void {
     const { lease } = part[0]!;
-    const leases = part.map(({ lease: { attempt, sequence }, steps }) => {
-      return { run: attempt.run, token: attempt.token, sequence, steps };
+    const leases = part.map(({ lease: { attempt, sequence }, steps, defaults }) => {
+      return { run: attempt.run, token: attempt.token, sequence, steps, ...defaults };
     });
     const bytes = part.reduce((sum, sending) => sum + sending.bytes, 0);
     this.#unansweredBytes += bytes;
@@ -479,8 +501,15 @@ export class SessionSteps implements StepHost<Attempt> {
       });
   }
 
-  #answered(sending: Sending, { indexes, ids, length, code, message, isPaused, shouldMove }: taskd.StoredSteps): void {
+  #answered(sending: Sending, stored: taskd.StoredSteps): void {
+    const { indexes, ids, length, code, message, isPaused, shouldMove } = stored;
     const { lease, resolve } = sending;
+    if (sending.defaults !== undefined && code === 0) {
+      const tooOld = `they need servers of ${releaseFor(replayRulesCancels).name}: complete their upgrade`;
+      const refusal = { code: ErrorCode.UNSUPPORTED_VERSION, message: tooOld };
+      resolve({ indexes, ids, length, ...(!stored.hasDefaults && { refusal }) });
+      return;
+    }
     const isRefused = code !== 0 && !passingCodes.includes(code as ErrorCode);
     if (!isRefused && indexes.length === 0) {
       if (code !== ErrorCode.BUSY) this.#warn({ error: message }, notStored);

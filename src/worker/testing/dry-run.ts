@@ -47,6 +47,7 @@ export class DryRun {
     DryRun.#ofAttempt.set(attempt, this);
     const link: JournalLink = {
       store: (steps) => copy.store(steps),
+      storeDefaults: async () => undefined,
       read: (from) => copy.read(from),
       linger: () => this.#onlyWaits(),
       suspend: () => this.#judge(),

@@ -6,7 +6,9 @@ import { digestOf, formatDigest } from '../../base/digest.js';
 import { type ErrorCode, TaskdError } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { replayRulesNewest } from '../../model/replay-rules.js';
+import { defaultsBytesMax } from '../../model/steps.js';
 import { taskd } from '../../net/wire/generated/messages.js';
+import type { DefaultsFields } from '../../roles/scheduler/core/derived/stored-defaults.js';
 import type { DispatchEffect, Effect } from '../../roles/scheduler/core/owner/decisions/effects.js';
 import { planJob } from '../../roles/scheduler/core/owner/jobs/job-planner.js';
 import { offeredTasks } from '../../roles/scheduler/core/owner/sessions/offered-tasks.js';
@@ -104,7 +106,7 @@ export class MemoryShard {
 
   /** Answers the effect `prepare`. Call `decide` afterwards. */
   prepared(answer: taskd.PreparationAnswer.$Properties): void {
-    this.core.prepared(sessionId, [new taskd.PreparationAnswer(answer)]);
+    this.core.prepared(sessionId, [new taskd.PreparationAnswer({ ...answer, ...this.packDefaults(answer.defaults) })]);
   }
 
   pay(requests: taskd.PaymentRequests.$Properties): void {
@@ -155,11 +157,23 @@ export class MemoryShard {
   // ---- reading
 
   /** Returns the two fields in which a record has a value: the bytes, or the digest of an artifact with them. */
-  pack(bytes: Uint8Array | null | undefined): [bytes: Uint8Array | null, digest: string | null] {
-    if (bytes == null || bytes.length <= runArgumentsBytesMax) return [bytes ?? null, null];
+  pack(
+    bytes: Uint8Array | null | undefined,
+    bytesMax: number = runArgumentsBytesMax,
+  ): [bytes: Uint8Array | null, digest: string | null] {
+    if (bytes == null || bytes.length <= bytesMax) return [bytes ?? null, null];
     const digest = formatDigest(digestOf(bytes));
     this.#artifacts.set(digest, bytes);
     return [null, digest];
+  }
+
+  packDefaults(bytes: Uint8Array | null | undefined): DefaultsFields {
+    const [defaults, defaultsArtifact] = this.pack(bytes, defaultsBytesMax);
+    return { defaults, defaultsArtifact };
+  }
+
+  defaultsIn({ defaults, defaultsArtifact }: DefaultsFields): Uint8Array {
+    return this.#unpack(defaults, defaultsArtifact);
   }
 
   #unpack(bytes: Uint8Array | null | undefined, digest: string | null | undefined): Uint8Array {

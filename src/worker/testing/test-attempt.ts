@@ -134,9 +134,10 @@ export class TestAttempt {
     const { options } = tested.work;
     const { timeoutMs = 0, processor = 'runProcessor', onLog, onProgress } = options;
     const { dueMs = lease.createdMs, createdMs = dueMs, attemptsMax = attemptsDefault } = options;
+    const journal = lease.journal && { ...lease.journal, defaults: shard.defaultsIn(lease.journal) };
     const dispatch = taskd.Dispatch.create({
       ...{ run: lease.run + runs.shift, token: lease.token, processor, job: options.job ?? '', timeoutMs },
-      ...{ arguments: shard.argumentsOf(lease), journal: lease.journal, dueMs, createdMs, attemptsMax },
+      ...{ arguments: shard.argumentsOf(lease), journal, dueMs, createdMs, attemptsMax },
       attempt: lease.attempt + runs.attemptsBefore(lease),
       ...(tested.isChild && { dueMs: lease.dueMs, attemptsMax: lease.attemptsMax, links: lease.links }),
     });
@@ -167,6 +168,7 @@ export class TestAttempt {
     let payments: PaymentLink | undefined;
     return {
       store: (steps) => this.#store(steps),
+      storeDefaults: async (defaults) => (this.#isOpen ? this.journal.storeDefaults(defaults) : leaseLost.refusal),
       read: (from) => this.journal.read(from),
       linger: (_, mayBeAtWork) => this.#linger(mayBeAtWork && attempt.standsIn),
       // As for a local processor, a throttle begins only with the report.

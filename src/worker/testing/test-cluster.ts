@@ -268,7 +268,7 @@ export class TestCluster implements AttemptParts {
 
   async #answer(effect: PrepareEffect): Promise<void> {
     this.#preparing++;
-    const asked = { ...effect, arguments: this.shard.argumentsOf(effect) };
+    const asked = { ...effect, arguments: this.shard.argumentsOf(effect), defaults: this.shard.defaultsIn(effect) };
     const prepared = await this.#prepare(asked, new AbortController().signal);
     this.#preparing--;
     this.runs.provide(prepared.uses ?? []);

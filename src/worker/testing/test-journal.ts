@@ -94,6 +94,14 @@ export class TestJournal {
     return { indexes, ids, length: this.#told, ...(code !== 0 && { refusal: { code: code as ErrorCode, message } }) };
   }
 
+  storeDefaults(defaults: Uint8Array): Refusal | undefined {
+    const { shard } = this.#parts;
+    const lease = new taskd.LeaseSteps({ ...this.#lease, ...shard.packDefaults(defaults) });
+    const { records, refusal } = shard.core.checkSteps(testAppId, lease);
+    shard.write(records);
+    return refusal;
+  }
+
   #packed(step: Step): Step {
     const { shard, runs } = this.#parts;
     if (step.child) {

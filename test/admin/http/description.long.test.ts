@@ -226,6 +226,7 @@ t.test('the steps of HTTP workers are answered as described', async (t) => {
     { leaseToken: again.leaseToken, wait: 'taskd.signals #1', error: 'no', trail: [] },
   );
   await call('storeStatus', { worker }, { leaseToken: again.leaseToken, number: 1, value: 3 });
+  await call('storeDefaults', { worker }, { leaseToken: again.leaseToken, defaults: '[]' });
   await call('throttleRuns', { worker }, { leaseToken: again.leaseToken, retryAfterMs: 1 });
   await call('reportRun', { worker }, { leaseToken: again.leaseToken });
   await call('closeWorker', { worker });

@@ -130,6 +130,7 @@ export class FakeJournal {
       if (executed.isDead) await new Promise(() => {});
     };
     return {
+      storeDefaults: async () => undefined,
       store: async (steps) => {
         await travel();
         const answer = { indexes: [] as number[], ids: [] as number[], isDraining: this.isDraining };

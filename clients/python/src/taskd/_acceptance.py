@@ -4,15 +4,17 @@ The server keeps which of them the validators have *accepted* and left unchanged
 refuse such a value, the flow goes on with it. See `Accepted` in proto/scheduler-records.proto.
 """
 
+import asyncio
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from ._defaults import Defaults
-from ._errors import InvalidRequest
+from ._errors import Interrupted, InvalidRequest, NotFound, OutcomeUnknown, Unavailable
 from ._lease import STORING, Lease, logger
 from ._model import Json
 from ._payloads import Payload
+from ._threads import await_on
 from ._unvalidated import changed_place, unvalidated
 
 _CARRYING = STORING | {"starts", "suspensions", "reports"}
@@ -77,16 +79,30 @@ class Acceptance:
         self._compare_arguments()
         waits = self._waits[:]
         accepted: Json = ({"arguments": True} if self._has_arguments else {}) | ({"waits": waits} if waits else {})
-        if self._defaults:
-            accepted["defaults"] = self._defaults
         if operation != "starts":
-            self._has_arguments, self._defaults = False, ""
+            self._has_arguments = False
             del self._waits[: len(waits)]
         return {"accepted": accepted} if accepted else {}
 
-    def fields_without_steps(self) -> Json:
-        """Like `fields`, for the failure of a run that is no flow."""
-        return {"accepted": {"defaults": self._defaults}} if self._defaults else {}
+    @property
+    def has_new_defaults(self) -> bool:
+        return bool(self._defaults)
+
+    async def store_defaults(self) -> None:
+        lease, defaults, self._defaults = self._lease, self._defaults, ""
+        try:
+            await lease.post("defaults", {"defaults": defaults})
+        except (NotFound, OutcomeUnknown, Unavailable) as error:
+            if not lease.stopping.is_set():
+                lease.give_up(error)
+            raise Interrupted(str(error)) from None
+        lease.run["defaults"] = defaults
+        if lease.stopping.is_set():
+            raise Interrupted(lease.why)
+
+    def call_when_stored(self, call: Callable[[], Any]) -> Any:
+        """Calls the task's function once the new defaults of its arguments are stored."""
+        return call_after(self._lease, self.store_defaults, call) if self._defaults else call()
 
     def _compare_arguments(self) -> None:
         if (arguments := self._arguments) is not None:
@@ -114,6 +130,26 @@ class Acceptance:
             text = "run %s: %s. The flow goes on with that value, because it was valid in an earlier execution"
             logger.info(text, self._lease.run["id"], refusal)
             return converted
+
+
+def call_after(lease: Lease, store: Callable[[], Coroutine[Any, Any, None]], call: Callable[[], Any]) -> Any:
+    """On the lease's loop, `call` must return an awaitable, and so does this function."""
+
+    async def on_loop() -> Any:
+        await store()
+        return await call()
+
+    if _running_loop() is lease.loop:
+        return on_loop()
+    await_on(lease.loop, store())
+    return call()
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 @functools.lru_cache(maxsize=1_000)

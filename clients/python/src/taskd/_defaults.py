@@ -1,4 +1,4 @@
-"""Keeps the generated fields of arguments that no sender has completed. See `Accepted.defaults` in the protocol."""
+"""Keeps the generated fields of arguments that no sender has completed. See `RunStep.defaults` in the protocol."""
 
 import contextlib
 import functools
@@ -9,8 +9,6 @@ from typing import Any
 from ._payloads import Payload
 from ._records import SCALARS, SEQUENCES, fields_of, has_factory, is_model, is_record, values_of
 from ._sending import completed, key_in, members
-
-_BYTES_MAX = 16 * 1024
 
 type Path = list[str | int]
 
@@ -43,8 +41,8 @@ class Defaults[T]:
                 tried, _ = self._with(_text_of(fields + added))
                 kept = self._counterpart(tried, self._convert(tried))
                 added = list(_added(sent, completed(sent, arrived, arrived, kept), []))
-            if added and len(text := _text_of(fields + added)) <= _BYTES_MAX:
-                self.text = text
+            if added:
+                self.text = _text_of(fields + added)
                 return True
         return False
 

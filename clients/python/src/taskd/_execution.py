@@ -4,11 +4,13 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
+import functools
 import inspect
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, cast
 
 from . import _sentry
+from ._acceptance import call_after
 from ._context import AsyncContext, Context
 from ._error_classes import class_path
 from ._error_fields import error_fields
@@ -298,8 +300,11 @@ class Call:
 
     def __call__(self) -> Any:
         [context] = self.contexts
-        args, kwargs = self._bind(self.lease, self.journals[0].acceptance.arguments)
-        return self.processor.function(context, *args, **kwargs)
+        acceptance = self.journals[0].acceptance
+        args, kwargs = self._bind(self.lease, acceptance.arguments)
+        if not acceptance.has_new_defaults:
+            return self.processor.function(context, *args, **kwargs)
+        return acceptance.call_when_stored(functools.partial(self.processor.function, context, *args, **kwargs))
 
     @property
     def may_lack_steps(self) -> bool:
@@ -360,19 +365,33 @@ class _BatchCall(Call):
         self._left_out: dict[Lease, BaseException] = {}
 
     def __call__(self) -> Any:
-        contexts, items = [], []
-        for lease, journal, context in zip(self._leases, self.journals, self.contexts, strict=True):
+        items: dict[Lease, Any] = {}
+        for lease, journal in zip(self._leases, self.journals, strict=True):
             try:
                 if lease.stopping.is_set():
                     raise Interrupted(lease.why)
-                [item], _ = self._bind(lease, journal.acceptance.item)
-                items.append(item)
-                contexts.append(context)
+                [items[lease]], _ = self._bind(lease, journal.acceptance.item)
             except (Exception, Interrupted) as error:
                 self._left_out[lease] = error
-        if not items:
+        if any(each.acceptance.has_new_defaults for each in self.journals):
+            return call_after(self.lease, self._store_defaults, lambda: self._call(items))
+        return self._call(items)
+
+    async def _store_defaults(self) -> None:
+        async def store(lease: Lease, journal: Journal) -> None:
+            try:
+                if journal.acceptance.has_new_defaults:
+                    await journal.acceptance.store_defaults()
+            except (Exception, Interrupted) as error:
+                self._left_out[lease] = error
+
+        await asyncio.gather(*map(store, self._leases, self.journals, strict=True))
+
+    def _call(self, items: dict[Lease, Any]) -> Any:
+        called = [each for each in zip(self._leases, self.contexts, strict=True) if each[0] not in self._left_out]
+        if not called:
             raise self._left_out[self._leases[0]]
-        return self.processor.function(contexts, items)
+        return self.processor.function([context for _, context in called], [items[lease] for lease, _ in called])
 
     def _split(self, outcome: Outcome) -> Sequence[Outcome]:
         called = iter(self._of_called(outcome, [each for each in self._leases if each not in self._left_out]))
@@ -442,8 +461,6 @@ def _ending(lease: Lease, journal: Journal, outcome: Outcome | None) -> Ending:
         body |= journal.spans.fields("reports") | journal.failure_fields(outcome[1] if outcome else None)
         if lease.run.get("steps") or lease.has_stored:
             body |= journal.acceptance.fields("reports")
-        else:
-            body |= journal.acceptance.fields_without_steps()
     else:
         body |= journal.success_fields()
     return "reports", body

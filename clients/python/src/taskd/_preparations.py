@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from . import django
+from ._defaults import Defaults
 from ._errors import InvalidRequest, TaskdError
 from ._http import AsyncHttp, Request
 from ._lease import logger
@@ -23,7 +24,9 @@ _WAIT_SECONDS = 10
 _PAUSE_SECONDS = 0.5
 _ERROR_LENGTH_MAX = 1_000
 _ANSWER_BYTES_MAX = 30_000
-"""Above the size of any valid answer. The server lists at most 32 requests, and takes a body of 1 MiB."""
+"""Above the size of any valid answer without its defaults. The server lists at most 32 requests."""
+_DEFAULTS_LENGTH_MAX = 1_000_000
+"""Once the answers have this much in defaults, the other requests wait for the next round."""
 
 
 async def answer_preparations(http: AsyncHttp, session: Session, tasks: Mapping[str, Task[..., Any]]) -> None:
@@ -46,15 +49,23 @@ async def answer_preparations(http: AsyncHttp, session: Session, tasks: Mapping[
 
 def _in_thread(tasks: Mapping[str, Task[..., Any]], requests: list[Json]) -> asyncio.Future[list[Json]]:
     def answer_all() -> list[Json]:
+        answers, length = [], 0
         with django.tended_connections():
-            return [answer_preparation(tasks[each["processor"]], each) for each in requests]
+            for each in requests:
+                answers.append(answer_preparation(tasks[each["processor"]], each))
+                if (length := length + len(answers[-1].get("defaults", ""))) > _DEFAULTS_LENGTH_MAX:
+                    break
+        return answers
 
     return asyncio.wrap_future(start_daemon("taskd preparations", answer_all))
 
 
 def answer_preparation(task: Task[..., Any], request: Json) -> Json:
     try:
-        bound = task.bind(Payload.of(request, "arguments"))
+        given = Payload.of(request, "arguments")
+        defaults = Defaults(given, request.get("defaults", ""), task.bind, task._signature.counterpart)
+        bound = defaults.converted()
+        has_new_defaults = defaults.add_those_of(bound)
     except BaseException as error:  # also SystemExit, which would end the worker
         doing = f"the check of the arguments of task {task.name!r}"
         logger.warning("%s has failed", doing, exc_info=error)
@@ -76,7 +87,7 @@ def answer_preparation(task: Task[..., Any], request: Json) -> Json:
                 task.name,
                 exc_info=error,
             )
-    return answer
+    return answer | {"defaults": defaults.text} if has_new_defaults else answer
 
 
 def _text_of(error: BaseException) -> str:

@@ -88,7 +88,7 @@ const shape = namedObject('TakenRun', {
     .describe(
       'An execution has named these arguments in "accepted". If the schema refuses them now, go on with them all the same',
     ),
-  defaults: z.string().optional().describe('The latest "accepted.defaults" for these arguments'),
+  defaults: z.string().optional().describe('The defaults that a worker has last stored for these arguments'),
   idempotencyBase: z
     .string()
     .optional()

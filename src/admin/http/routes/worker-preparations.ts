@@ -27,6 +27,12 @@ const failure = error.describe('The error of the function that computes this set
 const outcome = {
   id: id.describe('The id of the preparation'),
   refusal: error.describe("The arguments don't fit. The run is dead once each worker has refused it"),
+  defaults: z
+    .string()
+    .optional()
+    .describe(
+      'If your schema has added further fields to the arguments: all defaults, as for the operation "defaults"',
+    ),
   failures: namedObject('PreparationFailures', {
     key: failure,
     labels: failure,
@@ -63,7 +69,7 @@ function preparedBy(
   warn: (setting: Computable, error: string) => void,
 ): Prepared {
   if (body.refusal !== undefined) return { refusal: withoutPrintedSecrets(body.refusal) };
-  const prepared: Prepared = {};
+  const prepared: Prepared = body.defaults ? { defaults: Buffer.from(body.defaults) } : {};
   for (const setting of computables) {
     let error = body.failures?.[setting];
     try {
@@ -94,6 +100,10 @@ export const workerPreparationRoutes: readonly Route[] = [
             id: id.describe('Identifies the preparation in its answer'),
             processor: z.string().describe('The task whose functions compute the settings'),
             ...answered({ arguments: payload }),
+            defaults: z
+              .string()
+              .optional()
+              .describe('The defaults that the run has already. Add them to the arguments'),
             settings: z.array(namedEnum('ComputableSetting', computables)).describe('Compute only these'),
           }),
         )
@@ -111,10 +121,11 @@ export const workerPreparationRoutes: readonly Route[] = [
         const open = await preparations.poll(warnings.length > 0 ? 0 : body.waitMs, gone);
         return {
           warnings,
-          preparations: open.map(({ id, processor, arguments: bytes, settings }) => ({
+          preparations: open.map(({ id, processor, arguments: bytes, defaults, settings }) => ({
             id,
             processor,
             ...payloadFields('arguments', bytes),
+            ...(defaults?.length && { defaults: Buffer.from(defaults).toString() }),
             settings,
           })),
         };

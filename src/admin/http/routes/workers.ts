@@ -372,6 +372,23 @@ export const workerRoutes: readonly Route[] = [
   ...workerPreparationRoutes,
   route({
     method: 'POST',
+    path: '/workers/{worker}/defaults',
+    id: 'storeDefaults',
+    summary:
+      "Store what your schema has added to a run's arguments, such as a generated id, before you execute the run.",
+    body: namedObject('DefaultsRequest', {
+      leaseToken: leaseToken.describe('Identifies the attempt, as in the taken run'),
+      defaults: z
+        .string()
+        .min(1)
+        .describe('Any text. It replaces the earlier one, and later executions get it back in "defaults"'),
+    }),
+    status: 204,
+    handle: ({ workers, token, path, body }) =>
+      workers.use(path['worker']!, token, (worker) => worker.storeDefaults(body.leaseToken, body.defaults)),
+  }),
+  route({
+    method: 'POST',
     path: '/workers/{worker}/throttles',
     id: 'throttleRuns',
     summary: "Hold other runs back at once, if a throttled run can't be reported or suspended yet. The run goes on.",

@@ -23,7 +23,15 @@ import { type OwnerServices, Ownership } from './owner/ownership.js';
 import type { PickerSource } from './owner/routing/router.js';
 import type { ForeignWork } from './owner/runs/dead-letter-waits.js';
 import { lendPlaces } from './owner/runs/lend-places.js';
-import { type CheckedSteps, checkSteps, checkWake, leasedRow, storedSteps } from './owner/runs/step-requests.js';
+import {
+  type CheckedSteps,
+  checkDefaults,
+  checkSteps,
+  checkWake,
+  isForDefaults,
+  leasedRow,
+  storedSteps,
+} from './owner/runs/step-requests.js';
 import { type CheckedThrottles, checkThrottles, throttledBudget } from './owner/runs/throttle-requests.js';
 import type { BlockedWorker } from './owner/sessions/blocked-workers.js';
 import { bringsSchedules, type Claim, type Report, type SessionInfo } from './owner/sessions/session.js';
@@ -614,6 +622,7 @@ export class ShardCore {
    */
   checkSteps(appId: number, lease: taskd.LeaseSteps, libraryRules: number = replayRulesNewest): CheckedSteps {
     if (lease.busyMs != null) return checkWake(this.#state, appId, lease);
+    if (isForDefaults(lease)) return checkDefaults(this.#state, appId, lease);
     const checked = checkSteps(this.#state, appId, lease, libraryRules);
     if (checked.records.length === 0) return checked;
     const row = leasedRow(this.#state, appId, lease);

@@ -431,7 +431,8 @@ export class ShardSalvage {
       journals.addRecords(row, offsets);
       if (!offsets.some(isGone)) return;
       const journal = journals.ensure(row);
-      const { late } = journal;
+      const { late, defaults } = journal;
+      if (defaults?.artifact !== undefined && isGone(defaults.artifact.at)) journal.defaults = undefined;
       // The run can go on without the text of its late failure.
       if (late?.errorAt !== undefined && isGone(late.errorAt)) {
         journal.late = { ...late, errorAt: undefined };

@@ -8,13 +8,13 @@ import type { SessionService } from './session-service.js';
 
 /** Sends a request for computed settings to its worker. If the arguments can't be read, answers in the worker's place. */
 export function sendPreparation(sessions: SessionService, records: RecordReader, effect: PrepareEffect): void {
-  const { sessionId, number, run, processor, settings } = effect;
+  const { sessionId, number, run, processor, settings, defaults = null, defaultsArtifact = null } = effect;
   const answer = (fields: taskd.PreparationAnswer.$Properties): void =>
     sessions.prepared(sessions.find(sessionId), [new taskd.PreparationAnswer({ ...fields, number })]);
   const send = (given: Pick<taskd.Preparation.$Properties, 'arguments' | 'argumentsArtifact'>): void => {
     const session = sessions.touch(sessionId);
     if (session?.knowsTypes === false && needsTypes(given.arguments)) answer({ isReturned: true });
-    else session?.prepare({ number, run, processor, settings, ...given });
+    else session?.prepare({ number, run, processor, settings, defaults, defaultsArtifact, ...given });
   };
   if (effect.arguments !== undefined) {
     send({ arguments: effect.arguments });

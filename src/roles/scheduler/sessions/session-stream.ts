@@ -268,7 +268,8 @@ export class SessionStream {
   #fittingPreparations(): taskd.Preparation.$Properties[] {
     if (this.#preparations.length === 0) return noPreparations;
     let bytes = 0;
-    const end = this.#preparations.findIndex(({ processor, arguments: args, trailer }, i) => {
+    const end = this.#preparations.findIndex(({ processor, arguments: args, trailer, defaults }, i) => {
+      bytes += defaults?.length ?? 0;
       bytes += 2 * dispatchBytes + 3 * processor!.length + (args?.length ?? 0) + (trailer?.length ?? 0);
       return i > 0 && bytes > pushBytesMax;
     });
@@ -284,6 +285,7 @@ export class SessionStream {
       bytes += dispatchBytes + (dispatch.arguments?.length ?? 0) + 3 * ((job?.length ?? 0) + (processor?.length ?? 0));
       bytes += (traceparent?.length ?? 0) + (argumentsArtifact?.length ?? 0) + 3 * (dispatch.externalId?.length ?? 0);
       bytes += (dispatch.trailer?.length ?? 0) + (dispatch.journal?.defaults?.length ?? 0);
+      bytes += dispatch.journal?.defaultsArtifact?.length ?? 0;
       if (dispatch.links != null) bytes += linksBytes(dispatch.links);
       if (count > 0 && (bytes > pushBytesMax || count >= pushCountMax)) break;
       count++;

@@ -204,6 +204,13 @@ export const workerOperations: readonly Operation[] = [
     rows: { 'output.0.leaseToken': inServices, ...within('output.0', output) },
   },
   {
+    id: 'storeDefaults',
+    at: 'StoreStepsRequest.leases',
+    ...ownRun,
+    given: { ...lease, defaults: '[]' },
+    rows: { leaseToken, defaults: { testedIn: 'worker/stored-defaults.long' } },
+  },
+  {
     id: 'throttleRuns',
     at: 'StoreStepsRequest.throttles',
     ...ownRun,

@@ -89,7 +89,7 @@ def call(ctx: Context | AsyncContext, result: TaskResult, arguments: Payload) ->
         raise
     if task.takes_context:
         args = [framework_of(task).context_class(task_result=result, taskd=ctx), *args]
-    return task.func(*args, **kwargs)
+    return ctx._journal.acceptance.call_when_stored(lambda: task.func(*args, **kwargs))
 
 
 def checked_value(value: Any) -> Any:

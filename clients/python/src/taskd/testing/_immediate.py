@@ -43,6 +43,8 @@ class _ImmediateWorker(KitWorker):
         self._stable_ids: dict[str, str] = {}
         """The code may have seen its own stable id, so that replaces the one of the scheduler until a restart."""
         self._skipped_values = 0
+        self._defaults: Json | None = None
+        """Only a later execution needs them, so they wait for the scheduler."""
 
     def _begin(self) -> Future[Json]:
         opening = self.plan.opening
@@ -75,12 +77,18 @@ class _ImmediateWorker(KitWorker):
             if operation in _WITHOUT_JOURNAL:
                 self._skipped_values += len(body.get("values", ()))
                 return {"roomBytes": sys.maxsize}
+            if operation == "defaults":
+                self._defaults = body
+                return None
             if operation == "reports" and "restart" not in body:
                 return self._ended.set_result({"ends": [body | {"leaseToken": lease.token}], "lists": {}})
             self._schedule()
         await self._scheduled.wait()
         if self.channel is None:
             raise NotFound("the task has ended")
+        if defaults := self._defaults:
+            self._defaults = None
+            await super().post(self._first, "defaults", defaults, retry_for)
         if operation == "output" and lease is self._first:
             body = body | {"index": body["index"] - self._skipped_values}
         return await super().post(lease, operation, body, retry_for)

@@ -4,6 +4,7 @@ import type { FailedAttempt } from '../tables/ended/past-attempts.js';
 import type { Entry, ReadonlyJournal, Signal } from '../tables/journals/journal.js';
 import { keepsEarlierRules } from '../tables/journals/kept-rules.js';
 import type { Tables } from '../tables/shard-state.js';
+import { argumentsMark, fieldsOfDefaults } from './stored-defaults.js';
 
 /** What ReadSteps needs to know about a run. A run without a journal looks as if its journal were empty. */
 export interface JournalView {
@@ -74,14 +75,9 @@ export function journalHeadOf(
   if (journal === undefined) return undefined;
   const { runs } = state;
   const head = journal.head(runs.compensates(row), runs.argumentsAt(row), keepsEarlierRules(state, row));
-  if (journal.defaults?.mark === argumentsMark(state, row)) head.defaults = journal.defaults.bytes;
+  if (journal.defaults?.mark === argumentsMark(state, row)) Object.assign(head, fieldsOfDefaults(journal.defaults));
   if (state.rules >= replayRulesCancels && !head.isCancelled && journal.length > 0) head.mayWiden = true;
   return head;
-}
-
-/** Changes with the run's arguments. A replay that keeps them has the same number, even if there are none. */
-export function argumentsMark({ runs }: Tables<'runs'>, row: number): number {
-  return runs.arguments.get(row) === 0 ? 0 : runs.argumentsAt(row);
 }
 
 /** `entries` begin at the index `from`. The taken signals are in the order of their entries, and most reads are of the last ones. */

@@ -1,6 +1,7 @@
 import { replayRulesLibraries } from '../../../../../model/replay-rules.js';
 import type { taskd } from '../../../../../net/wire/generated/messages.js';
 import { journalHeadOf } from '../../derived/journal-view.js';
+import type { DefaultsFields } from '../../derived/stored-defaults.js';
 import { noBytes } from '../../formats/hot-records.js';
 import { isSuspect } from '../../tables/apps/ready-queue.js';
 import type { UntypedInput } from '../../tables/journals/journal.js';
@@ -104,7 +105,8 @@ export interface WarningEffect {
 
 /** Ask the worker for a run's computed settings: see `Preparation`. The arguments are as in a `DispatchEffect`. */
 export interface PrepareEffect
-  extends Pick<DispatchEffect, 'sessionId' | 'number' | 'run' | 'processor' | 'arguments' | 'argumentsAt'> {
+  extends Pick<DispatchEffect, 'sessionId' | 'number' | 'run' | 'processor' | 'arguments' | 'argumentsAt'>,
+    DefaultsFields {
   readonly kind: 'prepare';
   readonly settings: string[];
 }

@@ -2,10 +2,11 @@
 
 import { ErrorCode } from '../../../../../base/errors.js';
 import { traceparentLength } from '../../../../../base/traceparent.js';
-import { replayRulesLibraries } from '../../../../../model/replay-rules.js';
-import { stepNameLengthMax } from '../../../../../model/steps.js';
+import { replayRulesCancels, replayRulesLibraries } from '../../../../../model/replay-rules.js';
+import { defaultsBytesMax, stepNameLengthMax } from '../../../../../model/steps.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { NewRecord } from '../../../../../storage/batch/record.js';
+import { copiedDefaults, hasDefaults } from '../../derived/stored-defaults.js';
 import { errorLengthMax } from '../../formats/hot-records.js';
 import { opensWait, type Refusal, stepRefusal, usageOf } from '../../tables/journals/step-rules.js';
 import type { Tables } from '../../tables/shard-state.js';
@@ -77,6 +78,25 @@ function withoutMore(records: NewRecord[]): NewRecord[] {
  */
 const staleBusyMsMax = 60_000;
 
+export const isForDefaults = ({ defaults, defaultsArtifact }: taskd.LeaseSteps): boolean =>
+  defaults.length > 0 || defaultsArtifact !== '';
+
+/** Like `checkSteps`, for a request with `defaults`. */
+export function checkDefaults(
+  state: Tables<'runs' | 'queues' | 'rules'>,
+  appId: number,
+  lease: taskd.LeaseSteps,
+): CheckedSteps {
+  if (leasedRow(state, appId, lease) === 0) return { records: [], refusal: leaseEnded };
+  if (!hasDefaults(lease) || lease.steps.length > 0) {
+    const message = `send up to ${defaultsBytesMax} bytes of defaults or the digest of their artifact, and no steps with them`;
+    return { records: [], refusal: { code: ErrorCode.INVALID, message } };
+  }
+  if (state.rules < replayRulesCancels) return { records: [], refusal: undefined };
+  const value = taskd.RunStep.encode({ run: lease.run, token: lease.token, ...copiedDefaults(lease) }).finish();
+  return { records: [{ type: taskd.RecordType.RUN_STEP, value }], refusal: undefined };
+}
+
 /** Like `checkSteps`, for a request with `busy_ms`. A worker can wake only the runs of its own app. */
 export function checkWake(
   state: Tables<'runs' | 'queues'>,
@@ -105,6 +125,7 @@ export function storedSteps(
   if (lease.busyMs != null) return { isWoken: true };
   const row = leasedRow(state, appId, lease);
   if (row === 0) return { indexes: [], ids: [], ...leaseEnded };
+  if (isForDefaults(lease)) return refusal ?? { hasDefaults: state.rules >= replayRulesCancels };
   const journal = state.journals.of(row);
   const from = lease.sequence - 1;
   const indexes = from < 0 ? [] : (journal?.stored?.slice(from, from + lease.steps.length) ?? []);

@@ -14,6 +14,13 @@ import { computedProblem, keyHolder } from '../../derived/computed-settings.js';
 import { computedBits, lackedBits } from '../../derived/fixed-settings.js';
 import { freeKeyRefusal, heldKeyRefusal } from '../../derived/key-refusals.js';
 import { withRunIds } from '../../formats/run-mentions.js';
+import {
+  copiedDefaults,
+  type DefaultsFields,
+  defaultsOf,
+  fieldsOfDefaults,
+  hasDefaults,
+} from '../../derived/stored-defaults.js';
 import type { ShardState } from '../../tables/shard-state.js';
 import type { TaskEntry } from '../../tables/tasks/task-table.js';
 import type { Session } from '../sessions/session.js';
@@ -27,7 +34,7 @@ const returnedMs = 1_000;
 const refusalsMax = 16;
 const errorLengthMax = 4_096;
 
-type Result = Pick<taskd.RunPrepared.$Properties, Computable | 'computed' | 'error' | 'keyHolder'>;
+type Result = Pick<taskd.RunPrepared.$Properties, Computable | 'computed' | 'error' | 'keyHolder'> & DefaultsFields;
 
 const namesIn = (bits: number): Computable[] => computables.filter((name) => bits & Bit[name]);
 
@@ -39,6 +46,8 @@ export interface Inquiry {
   /** What workers have computed so far, and the bits of these settings. */
   readonly values: Partial<Pick<taskd.RunPrepared, Computable>>;
   computed: number;
+  /** The defaults that their schemas have generated. Each further worker gets them. */
+  defaults?: DefaultsFields;
   /** The first failure of each function. */
   readonly failures: Partial<Record<Computable, string>>;
   /** True once the schema of a worker has accepted the arguments. */
@@ -111,6 +120,7 @@ export class Inquiries {
     if (isReturned || problem !== '') return;
     inquiry.error ||= refusal.slice(0, errorLengthMax);
     inquiry.isAccepted ||= refusal === '';
+    if (hasDefaults(answer)) inquiry.defaults = copiedDefaults(answer);
     for (const name of refusal === '' ? namesIn(bits) : []) {
       const value = { [name]: answer[name] };
       const error = failures.find(({ setting }) => setting === name)?.error || computedProblem(value);
@@ -183,7 +193,7 @@ export class Inquiries {
   }
 
   /** A duplicate doesn't execute, so the `error` of another setting doesn't matter for it. */
-  #result({ name, current }: TaskEntry, row: number, { values, computed }: Inquiry, error = ''): Result {
+  #result({ name, current }: TaskEntry, row: number, { values, computed, defaults }: Inquiry, error = ''): Result {
     const isKeyed = (lackedBits(this.#state, row) & Bit.idempotencyKey) !== 0;
     const idempotencyKey = isKeyed ? (values.idempotencyKey ?? current!.idempotencyKey) : '';
     const holder = keyHolder(this.#state, row, idempotencyKey);
@@ -197,7 +207,7 @@ export class Inquiries {
       if (refusal !== undefined)
         return { ...values, computed, error: withRunIds(shard, refusal.message), idempotencyKey: '', keyHolder: null };
     }
-    return { ...values, computed, error, idempotencyKey, keyHolder: holder ?? null };
+    return { ...values, ...defaults, computed, error, idempotencyKey, keyHolder: holder ?? null };
   }
 
   /** Returns the worker that it has asked. The workers take turns, but one that has failed to answer comes last. */
@@ -219,6 +229,7 @@ export class Inquiries {
       settings: namesIn(bits),
       arguments: this.#state.argumentsOf(row),
       argumentsAt: inquiry.argumentsAt,
+      ...(inquiry.defaults ?? fieldsOfDefaults(defaultsOf(this.#state, row))),
     });
     return worker;
   }

@@ -62,6 +62,7 @@ import {
   submitProblem,
   tooManyKeys,
 } from '../../tables/submissions/submit-rules.js';
+import { inheritDefaults } from '../runs/run-defaults.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { handOver, undoConflict } from '../steps/handover.js';
 import { stepWith } from '../steps/rewind.js';
@@ -608,6 +609,7 @@ export class RunCreator {
       handOver(this.#state, this.#machine.children, former, row);
       this.#state.outputs.tookOverCalls(row);
     }
+    inheritDefaults(this.#state, row, parent);
     this.#preparePart(row, appendMs);
     this.#waiting.startSoon(row, this.#state.runs.due.get(parent));
     return true;

@@ -38,6 +38,7 @@ import { Flag, Place, Trait } from '../../tables/runs/run-table.js';
 import type { ShardState } from '../../tables/shard-state.js';
 import type { TaskEntry } from '../../tables/tasks/task-table.js';
 import { labelUnprepared, setLackLabels } from '../runs/lack-labelling.js';
+import { storeDefaults } from '../runs/run-defaults.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { cancelSubmittedRivals } from './cancel-rivals.js';
 
@@ -110,6 +111,7 @@ export class RunPreparer {
       this.#machine.ends.endAsDuplicate(row, message.keyHolder, offset, appendMs);
       return true;
     }
+    storeDefaults(this.#state, row, message, offset);
     const endAs = (state: taskd.RunState): true => {
       // An erasure must find the run's arguments.
       const labelsBit = rules < replayRulesDefaults ? 0 : bits & message.computed & Bit.labels;

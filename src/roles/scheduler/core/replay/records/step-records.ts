@@ -8,6 +8,7 @@ import {
 } from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { signalled } from '../audit/run-audit.js';
+import { storeDefaultsOfLease } from '../runs/run-defaults.js';
 import { awaitsSignal, keyHolder } from '../steps/signals.js';
 import type { RecordRow } from './record-row.js';
 
@@ -17,7 +18,8 @@ export const RUN_STEP: RecordRow<taskd.RunStep> = {
   rules: replayRulesSteps,
   growth: 'step',
   audit: 'none',
-  effect({ runs, calls }, message, { offset }, appendMs) {
+  effect({ state, runs, calls }, message, { offset }, appendMs) {
+    if (message.step == null && storeDefaultsOfLease(state, message, offset)) return true;
     if (!runs.steps.stored(message, offset, appendMs)) return false;
     calls.stepStored(message, offset, appendMs);
     return true;

@@ -25,7 +25,7 @@ import {
 import { defaultsBytesMax, stepNameLengthMax } from '../../../../../model/steps.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { SmallMap } from '../../containers/small-map.js';
-import { argumentsMark } from '../../derived/journal-view.js';
+import { argumentsMark } from '../../derived/stored-defaults.js';
 import { untakenOf } from '../../derived/untaken-signals.js';
 import type { Entry, Journal, Signal, Wait } from '../../tables/journals/journal.js';
 import { opensWait, stepRefusal, usageOf } from '../../tables/journals/step-rules.js';

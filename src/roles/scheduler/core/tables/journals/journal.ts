@@ -14,6 +14,14 @@ import type { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { SmallMap } from '../../containers/small-map.js';
 import type { Mismatch } from '../../formats/mismatch.js';
 
+/** See `RunStep.defaults`. They hold while the run's `argumentsMark` is `mark`. */
+export interface StoredDefaults {
+  readonly bytes: Uint8Array;
+  /** Instead of `bytes`. The record at the offset `at` keeps the artifact. */
+  readonly artifact?: { readonly digest: string; readonly at: number } | undefined;
+  readonly mark: number;
+}
+
 export interface Entry {
   /**
    * Offset of the record with the entry's content: a RunStep, StepDue or RunSignal, or the record that ended a child. It
@@ -216,8 +224,7 @@ export class Journal {
   stable: { readonly run: number; readonly ms: number } | undefined;
   /** The offset of the arguments that were `Accepted`. A replay or a change of the job may give the run others. */
   acceptedAt: number | null = null;
-  /** See `Accepted.defaults`. They hold while the run's `argumentsMark` is `mark`. */
-  defaults: { readonly bytes: Uint8Array; readonly mark: number } | undefined;
+  defaults: StoredDefaults | undefined;
   /** See `Accepted.waits`. Undefined if there are none. */
   acceptedWaits: Set<number> | undefined;
   /** The fields of all entries, one entry after the other. */
@@ -354,6 +361,7 @@ export class Journal {
     for (let i = 0; i < this.#numbers.length; i += entryNumbers) offsets.push(this.#numbers[i]!);
     if (this.inbox !== undefined) for (const { at } of this.inbox) offsets.push(at);
     if (this.late?.errorAt !== undefined) offsets.push(this.late.errorAt);
+    if (this.defaults?.artifact !== undefined) offsets.push(this.defaults.artifact.at);
   }
 
   /** Returns the entry that has closed the wait with this id. */

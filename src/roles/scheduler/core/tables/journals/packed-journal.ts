@@ -32,7 +32,7 @@ export const Summary = {
 const Tag = {
   RUN: 1 * 8, ENTRIES: 4 * 8 + 2, WAITS: 5 * 8 + 2, INBOX: 6 * 8 + 2, IS_SUSPENDED: 7 * 8, IS_RESUMED: 8 * 8,
   STARTED_MS: 15 * 8, DUE_MS: 16 * 8, STOPPING_CHILDREN: 18 * 8, FORMER_RUNS: 22 * 8 + 2, MARKS: 46 * 8 + 2,
-  LIBRARY_RULES: 51 * 8, MISMATCH: 57 * 8 + 2, LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2,
+  LIBRARY_RULES: 51 * 8, MISMATCH: 57 * 8 + 2, LATE_ERROR_AT: 202 * 8, LATE_DELAY: 203 * 8 + 2, DEFAULTS_AT: 282 * 8,
   WAIT_ID: 1 * 8, WAIT_DUE_MS: 4 * 8, WAIT_SINCE_MS: 5 * 8,
   WAIT_KIND: 2 * 8, WAIT_NAME: 3 * 8 + 2, WAIT_NAMES: 7 * 8 + 2, WAIT_ABOUT: 9 * 8 + 2,
   SIGNAL_AT: 1 * 8,
@@ -124,7 +124,7 @@ function addRecordsIn(bytes: Uint8Array, offsets: { push(offset: number): void }
         if (innerTag === Tag.SIGNAL_AT) offsets.push(inner.number());
         else inner.skip(innerTag);
       }
-    } else if (tag === Tag.LATE_ERROR_AT) offsets.push(reader.number());
+    } else if (tag === Tag.LATE_ERROR_AT || tag === Tag.DEFAULTS_AT) offsets.push(reader.number());
     else reader.skip(tag);
   }
 }
@@ -299,6 +299,8 @@ export function encodeJournal(journal: Journal, writer: Writer): void {
     acceptedAt: journal.acceptedAt,
     defaults: journal.defaults?.bytes ?? null,
     defaultsFor: journal.defaults?.mark ?? null,
+    defaultsArtifact: journal.defaults?.artifact?.digest ?? null,
+    defaultsAt: journal.defaults?.artifact?.at ?? null,
     acceptedWaits: journal.acceptedWaits === undefined ? null : [...journal.acceptedWaits],
     renewedCalls:
       journal.renewedCalls === undefined
@@ -367,7 +369,9 @@ export function decodeJournal(bytes: Uint8Array): Journal {
   if (saved.stored.length > 0) journal.stored = saved.stored;
   if (saved.acceptedWaits.length > 0) journal.acceptedWaits = new Set(saved.acceptedWaits);
   journal.acceptedAt = saved.acceptedAt ?? null;
-  if (saved.defaults.length > 0) journal.defaults = { bytes: new Uint8Array(saved.defaults), mark: saved.defaultsFor };
+  const artifact = saved.defaultsAt == null ? undefined : { digest: saved.defaultsArtifact, at: saved.defaultsAt };
+  if (saved.defaults.length > 0 || artifact !== undefined)
+    journal.defaults = { bytes: new Uint8Array(saved.defaults), artifact, mark: saved.defaultsFor };
   journal.originRun = saved.originRun;
   journal.isSuspended = saved.isSuspended;
   journal.isResumed = saved.isResumed;
