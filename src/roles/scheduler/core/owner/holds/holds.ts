@@ -32,7 +32,7 @@ import { keyHold, tenantHold } from './key-holds.js';
 import { appLimitHold } from './limits.js';
 import { childrenHold, debounceHold, jobTurnHold, orderHold, partsHold, windDownHold } from './other-runs.js';
 import { attemptHold, timeHold } from './own-waits.js';
-import { earlierKeyHold, preparationHold, strandedHold } from './preparation-hold.js';
+import { earlierKeyHold, preparationHold, unattendedHold } from './preparation-hold.js';
 import { memoryHold, pauseHold, stepMemoryHold, taskCopyHold, throttleHold } from './stops.js';
 import { leaseWriteHold, noWorkerHold, slotHold } from './worker-holds.js';
 
@@ -57,7 +57,7 @@ export const holds: readonly Hold[] = [
   partsHold,
   timeHold,
   throttleHold,
-  strandedHold,
+  unattendedHold,
   leaseWriteHold,
   taskCopyHold,
   misfitHold,

@@ -34,7 +34,7 @@ export const earlierKeyHold: Hold = {
   check(state, owner, row) {
     const earlier = awaitedRun(state, owner, row);
     if (earlier === undefined) return 'start';
-    return earlier.isStranded && owner.preparations.stranded.hold(row, earlier.run) ? 'moved' : 'wait';
+    return earlier.isUnattended && owner.preparations.unattended.hold(row, earlier.run) ? 'moved' : 'wait';
   },
   reason(state, owner, row) {
     const earlier = awaitedRun(state, owner, row);
@@ -42,14 +42,14 @@ export const earlierKeyHold: Hold = {
   },
 };
 
-/** Has the runs that `earlierKeyHold` has taken out of their queues. See stranded-runs.ts. */
-export const strandedHold: Hold = {
+/** Has the runs that `earlierKeyHold` has taken out of their queues. See unattended-runs.ts. */
+export const unattendedHold: Hold = {
   stages: Stage.TAKEN,
   reason: earlierKeyHold.reason,
   eachDue(_state, { preparations }, visit) {
-    for (const row of preparations.stranded.rows()) visit(row, 1);
+    for (const row of preparations.unattended.rows()) visit(row, 1);
   },
-  giveBack: ({ preparations }) => preparations.stranded.giveBack(),
+  giveBack: ({ preparations }) => preparations.unattended.giveBack(),
 };
 
 function awaitedRun(state: ShardState, { preparations }: Owner, row: number): Unplaced | undefined {

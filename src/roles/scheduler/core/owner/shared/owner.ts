@@ -54,7 +54,7 @@ export interface Owner {
     oldest(): Iterable<number>;
     unfinished(): TaskEntry[];
     readonly unplaced: ReadonlyMap<number, Unplaced>;
-    readonly stranded: { hold(row: number, behind: number): boolean; rows(): Iterable<number>; giveBack(): void };
+    readonly unattended: { hold(row: number, behind: number): boolean; rows(): Iterable<number>; giveBack(): void };
   };
   readonly mismatches: Mismatches;
   readonly widerWorkers: WiderWorkers;
@@ -83,5 +83,5 @@ export interface Unplaced {
   readonly run: number;
   readonly task: TaskEntry;
   /** Its task has no worker. */
-  readonly isStranded: boolean;
+  readonly isUnattended: boolean;
 }

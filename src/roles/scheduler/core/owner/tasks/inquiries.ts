@@ -13,7 +13,6 @@ import type { taskd } from '../../../../../net/wire/generated/messages.js';
 import { computedProblem, keyHolder } from '../../derived/computed-settings.js';
 import { computedBits, lackedBits } from '../../derived/fixed-settings.js';
 import { freeKeyRefusal, heldKeyRefusal } from '../../derived/key-refusals.js';
-import { withRunIds } from '../../formats/run-mentions.js';
 import {
   copiedDefaults,
   type DefaultsFields,
@@ -21,6 +20,7 @@ import {
   fieldsOfDefaults,
   hasDefaults,
 } from '../../derived/stored-defaults.js';
+import { withRunIds } from '../../formats/run-mentions.js';
 import type { ShardState } from '../../tables/shard-state.js';
 import type { TaskEntry } from '../../tables/tasks/task-table.js';
 import type { Session } from '../sessions/session.js';

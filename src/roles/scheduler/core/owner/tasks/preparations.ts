@@ -6,7 +6,7 @@
  * change of the declaration, and when a task has workers again. The runs of a task are taken in the order of their ids.
  *
  * A run of an ordered task may turn out to have any key. So while it is being prepared, the later ordered runs of its app
- * don't begin. If its task has no worker, stranded-runs.ts limits that wait.
+ * don't begin. If its task has no worker, unattended-runs.ts limits that wait.
  */
 
 import { NumberList } from '../../../../../base/number-list.js';
@@ -23,7 +23,7 @@ import type { Shortage } from '../decisions/shortage.js';
 import type { Session } from '../sessions/session.js';
 import type { Owner, Unplaced } from '../shared/owner.js';
 import { Inquiries, type Inquiry } from './inquiries.js';
-import { type Absence, awaitsOrderedKey, StrandedRuns, strandedError } from './stranded-runs.js';
+import { type Absence, awaitsOrderedKey, UnattendedRuns, unattendedError } from './unattended-runs.js';
 
 const { RunState } = taskd;
 /** At most this many runs of a task are being prepared. */
@@ -40,7 +40,7 @@ class Backlog {
   isScanned = false;
   /** True if runs were left out because memory was full. */
   hasSkipped = false;
-  /** Set if the task is ordered and has no worker. Only its stranded runs count then. */
+  /** Set if the task is ordered and has no worker. Only its unattended runs count then. */
   absence: Absence | undefined;
   #front: { readonly length: number; at(index: number): number | undefined } = [];
   #taken = 0;
@@ -80,7 +80,7 @@ class Backlog {
 
 export class Preparations {
   readonly inquiries: Inquiries;
-  readonly stranded: StrandedRuns;
+  readonly unattended: UnattendedRuns;
   /** By the id of the app, as of the last `decide`. */
   readonly unplaced: Map<number, Unplaced> = new Map<number, Unplaced>();
   readonly #state: ShardState;
@@ -101,7 +101,7 @@ export class Preparations {
     this.#owner = owner;
     this.#waiting = waiting;
     this.inquiries = new Inquiries(state, owner);
-    this.stranded = new StrandedRuns(state, owner);
+    this.unattended = new UnattendedRuns(state, owner);
   }
 
   activate(): void {
@@ -150,12 +150,12 @@ export class Preparations {
     this.#prepare(shortage);
     if (this.unplaced.size + this.#written.length + this.#backlogs.size + this.#unscanned.size > 0)
       this.#findUnplaced();
-    this.stranded.review(this.#oldestStranded);
+    this.unattended.review(this.#oldestUnattended);
   }
 
-  readonly #oldestStranded = (appId: number): number | undefined => {
+  readonly #oldestUnattended = (appId: number): number | undefined => {
     const oldest = this.unplaced.get(appId);
-    return oldest?.isStranded ? oldest.run : undefined;
+    return oldest?.isUnattended ? oldest.run : undefined;
   };
 
   #findUnplaced(): void {
@@ -163,15 +163,15 @@ export class Preparations {
     const { decisions } = this.#owner;
     this.unplaced.clear();
     this.#written = this.#written.filter(({ run }) => runs.find(run) !== 0 && decisions.isPending(runs.find(run)));
-    const note = (run: number, task: TaskEntry, isStranded = false): void => {
+    const note = (run: number, task: TaskEntry, isUnattended = false): void => {
       if (run < (this.unplaced.get(task.appId)?.run ?? Number.POSITIVE_INFINITY))
-        this.unplaced.set(task.appId, { run, task, isStranded });
+        this.unplaced.set(task.appId, { run, task, isUnattended });
     };
     const lacksPlace = (run: number): boolean => {
       const row = runs.find(run);
       return row !== 0 && (lackedBits(this.#state, row) & (Bit.key | Bit.ordered)) !== 0;
     };
-    for (const { run, task, isStranded } of this.#written) if (lacksPlace(run)) note(run, task, isStranded);
+    for (const { run, task, isUnattended } of this.#written) if (lacksPlace(run)) note(run, task, isUnattended);
     for (const [task, backlog] of this.#backlogs) {
       if ((task.bits & Bit.ordered) === 0) continue;
       const run = backlog.isScanned ? (backlog.open.keys().find(lacksPlace) ?? backlog.next) : -1;
@@ -308,12 +308,12 @@ export class Preparations {
       const message = { ...fields, epoch: ownership.epoch, run, hash: task.newest!, argumentsAt: inquiry.argumentsAt };
       decisions.addOnRun(row, taskd.RecordType.RUN_PREPARED, taskd.RunPrepared.encode(message).finish());
       inquiry.isWritten = true;
-      if (task.bits & Bit.ordered) this.#written.push({ run, task, isStranded: false });
+      if (task.bits & Bit.ordered) this.#written.push({ run, task, isUnattended: false });
       if (isPostponed) open.delete(run);
     }
   }
 
-  /** Makes dead letters of the overdue runs, and goes on to the first other run that is stranded. */
+  /** Makes dead letters of the overdue runs, and goes on to the first other run that is unattended. */
   #endOverdue(task: TaskEntry, backlog: Backlog): void {
     const { runs, ownership } = this.#state;
     const { decisions } = this.#owner;
@@ -324,12 +324,12 @@ export class Preparations {
       }
       const row = this.#rowOf(run, task);
       if (row === 0 || !awaitsOrderedKey(this.#state, row, task)) continue;
-      if (!this.stranded.isOverdue(task, backlog.absence!, run) || decisions.isPending(row)) return;
+      if (!this.unattended.isOverdue(task, backlog.absence!, run) || decisions.isPending(row)) return;
       if (decisions.room === 0) return;
-      const error = strandedError(task);
+      const error = unattendedError(task);
       const message = { epoch: ownership.epoch, run, hash: task.newest!, argumentsAt: runs.argumentsAt(row), error };
       decisions.addOnRun(row, taskd.RecordType.RUN_PREPARED, taskd.RunPrepared.encode(message).finish());
-      this.#written.push({ run, task, isStranded: true });
+      this.#written.push({ run, task, isUnattended: true });
     }
   }
 

@@ -77,14 +77,14 @@ t.test('after 5 minutes, only a run that holds another back becomes a dead lette
 
 t.test('a backlog of several tasks takes 5 minutes in all', (t) => {
   const shop = new Shop({ ...ordered, name: 'r' });
-  const stranded = Array.from({ length: 5_000 }, () => shop.byName());
+  const unattended = Array.from({ length: 5_000 }, () => shop.byName());
   const waiters = Array.from({ length: 20 }, (_, i) => {
-    stranded.push(shop.byName({ processor: i % 2 ? 'p' : 'r' }));
+    unattended.push(shop.byName({ processor: i % 2 ? 'p' : 'r' }));
     return shop.later(i === 0 ? 'other' : 'acme');
   });
   shop.pass(5.1);
   t.same(shop.shard.rounds().flat(), waiters);
-  t.notOk(shop.isDead(...stranded).includes(false));
+  t.notOk(shop.isDead(...unattended).includes(false));
   t.end();
 });
 

@@ -1,9 +1,9 @@
 /**
- * A run is *stranded* if it may yet join an ordered key, and its task has no worker that could compute that key. The later
+ * A run is *unattended* if it may yet join an ordered key, and its task has no worker that could compute that key. The later
  * ordered runs of its app are its *waiters*. They leave their ready queues, so that the runs behind them can start.
  *
- * A stranded run becomes a dead letter once a waiter has waited for 5 minutes. That time begins when the task first holds
- * a run back, or when the waiter became due if that is later. So a backlog in which stranded runs and waiters alternate takes
+ * An unattended run becomes a dead letter once a waiter has waited for 5 minutes. That time begins when the task first holds
+ * a run back, or when the waiter became due if that is later. So a backlog in which unattended runs and waiters alternate takes
  * 5 minutes in all. The log has none of this, so the time begins again under a new owner.
  */
 
@@ -28,18 +28,18 @@ interface Waiters {
   /** The highest id among them, and among those that have been due for 5 minutes. */
   newest: number;
   newestOverdue: number;
-  /** The app's oldest stranded run at the last review. */
+  /** The app's oldest unattended run at the last review. */
   behind: number;
   reviewAtMs: number;
 }
 
-/** The time in which a task has stranded runs. */
+/** The time in which a task has unattended runs. */
 export interface Absence {
   /** When one of them first held a run back. */
   holdsSinceMs?: number;
 }
 
-export function strandedError({ name }: TaskEntry): string {
+export function unattendedError({ name }: TaskEntry): string {
   const cause = `no worker of task "${name}" was connected to compute the ordered key of this run`;
   const effect = `later ordered runs of its app have waited for ${waitMinutes} minutes`;
   return `${cause}, and ${effect}: start such a worker, and replay the run. To prevent this, submit it with its key`;
@@ -54,7 +54,7 @@ export function awaitsOrderedKey(state: ShardState, row: number, task: TaskEntry
   return fixedPolicy(runs.policyOf(row) ?? noPolicy, spec, task.current!, noComputed, bits).ordered;
 }
 
-export class StrandedRuns {
+export class UnattendedRuns {
   readonly #state: ShardState;
   readonly #owner: Owner;
   readonly #byApp = new Map<number, Waiters>();
@@ -87,7 +87,7 @@ export class StrandedRuns {
       for (const run of sinceMs.keys()) if (this.#isOut(this.#state.runs.find(run))) yield this.#state.runs.find(run);
   }
 
-  /** True if the stranded run must become a dead letter. Call this for the oldest one of each task, in each round. */
+  /** True if the unattended run must become a dead letter. Call this for the oldest one of each task, in each round. */
   isOverdue({ appId }: TaskEntry, absence: Absence, run: number): boolean {
     const waiters = this.#byApp.get(appId);
     if (waiters === undefined || waiters.newest < run) return false;
@@ -95,7 +95,7 @@ export class StrandedRuns {
     return nowMs - (absence.holdsSinceMs ??= nowMs) >= waitMs && run < waiters.newestOverdue;
   }
 
-  /** Puts back the runs that no longer wait for a stranded run. `oldestIn` returns the oldest one of an app. */
+  /** Puts back the runs that no longer wait for an unattended run. `oldestIn` returns the oldest one of an app. */
   review(oldestIn: (appId: number) => number | undefined): void {
     const { runs, queues } = this.#state;
     const { timers, router } = this.#owner;
