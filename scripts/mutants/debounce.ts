@@ -11,7 +11,9 @@ export const debounceMutants: MutantList = {
   mutants: [
     {
       name: 'an update replaces the arguments',
-      edits: [[debouncer, 'runs.setArgumentsAt(row, offset);', 'runs.arguments.set(row, -runs.argumentsAt(row) - 1);']],
+      edits: [
+        [debouncer, 'runs.setArgumentsAt(row, argumentsAt);', 'runs.arguments.set(row, -runs.argumentsAt(row) - 1);'],
+      ],
     },
     {
       name: 'a run that has had an attempt takes no update',
@@ -32,7 +34,7 @@ export const debounceMutants: MutantList = {
     },
     {
       name: 'a new successor replaces a run that waits for a retry',
-      edits: [[debouncer, 'this.replaceOutdated(row, this.#state.runs.id.get(row), appendMs);', '']],
+      edits: [[debouncer, 'submitMs, delayMs, appendMs);', 'submitMs, delayMs, appendMs); return;']],
     },
     {
       name: 'a run that fails is replaced by its successor',

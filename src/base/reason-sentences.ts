@@ -43,6 +43,7 @@ const ofRunsAndJobs = {
   sleep: 'the end of its sleep {"name"}[ at {time}]',
   stepRetry: 'the next try of its step {"name"}[ at {time}]',
   preparation: 'a worker with the current declaration of its task {processor} to compute its key, labels or budgets',
+  rivalKey: 'a worker to compute the keys of other runs of {processor}, which may repeat or replace this run',
   earlierKey: 'a worker to compute the key of an earlier run of {processor}, which may be the same ordered key',
   partsCreated: 'its parts to be created',
   parts: 'its {total} parts: {succeeded} have succeeded and {failed} have failed[; {missing} are not submitted yet]',

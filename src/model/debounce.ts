@@ -4,7 +4,7 @@ import { checkOptions, type OptionNames } from '../base/options.js';
 import type { Duration } from '../base/time-options.js';
 import type { taskd } from '../net/wire/generated/messages.js';
 import { checkedText } from './policy.js';
-import { debounceMsMax, debounceProblem } from './policy-rules.js';
+import { debounceMsMax, debounceProblem, lengthProblem, runKeyBytesMax } from './policy-rules.js';
 
 /** Merges the submissions with one key into one run. See `Submission.debounce`. */
 export interface Debounce {
@@ -25,10 +25,18 @@ export interface Debounce {
 const names: OptionNames<Debounce> = { key: true, delayMs: true, maxDelayMs: true };
 const remedies = { id: 'did you mean key?', ttl: 'did you mean delayMs?', maxWait: 'did you mean maxDelayMs?' };
 
+/** Throws INVALID. @internal */
+export function checkedDebounceKey(key: unknown): string {
+  const text = checkedText(key, 'debounce.key');
+  const problem = lengthProblem('debounce.key', text, runKeyBytesMax);
+  if (problem !== '') throw invalid(problem);
+  return text;
+}
+
 /** Adds `debounce` to the record. Throws INVALID, also if it contradicts the record's other settings. @internal */
 export function addDebounce(record: taskd.RunSubmit.$Properties, debounce: Debounce): void {
   const { key, delayMs, maxDelayMs } = checkOptions(debounce, 'debounce', names, remedies);
-  checkedText(key, 'debounce.key');
+  checkedDebounceKey(key);
   if (delayMs === undefined) throw invalid('debounce.delayMs is missing: give how long the key must be quiet');
   checkInteger(delayMs, 'debounce.delayMs', 0, debounceMsMax);
   checkInteger(maxDelayMs, 'debounce.maxDelayMs', 0, debounceMsMax);

@@ -77,7 +77,7 @@ export interface TaskReferences {
  * The settings of a task's runs, and of its job if it has a schedule. They mean the same as in `runs.submit` and `jobs.put`.
  * `O` is the type of the arguments that `run` gets, and `A` the type that is submitted.
  *
- * They also hold for a run that began by name, except `debounce`, `overlap` and `delayMs`.
+ * They also hold for a run that began by name.
  */
 export interface TaskSettings<O = unknown, A = O>
   extends Omit<RunPolicy<Duration>, 'key' | 'labels' | 'uses' | 'summary'>,

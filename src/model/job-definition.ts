@@ -30,12 +30,12 @@ import {
 import { idempotencyMsMax, lengthProblem, runKeyBytesMax } from './policy-rules.js';
 import { replayRulesNewest } from './replay-rules.js';
 import { catalogue } from './setting-catalogue.js';
-import type { Origins } from './setting-origins.js';
+import { followsWholeTask, type Origins } from './setting-origins.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 import { checkedTraceparent } from './trace-option.js';
 import { lacksBody } from './values/detached.js';
 import { payloadOf } from './values/encoded.js';
-import { defaultBits, markedOrigins } from './work-origins.js';
+import { defaultBits, markedOrigins, withoutSwitchedOff } from './work-origins.js';
 
 // Replay checks these limits too, so a change needs new replay rules.
 export const priorityMax: number = catalogue.priority.max!;
@@ -131,8 +131,10 @@ export interface Submission extends Work {
    * it. A dead letter can't be replayed if its key has a newer run, unless that run was cancelled. One client stores its
    * `submit` calls for a key in the order in which they were made. Can't be combined with `runAtMs`, `delayMs`,
    * `startWithinMs`, `parts` or `broadcast`. The call needs an answer from the scheduler.
+   *
+   * Null switches off the `debounce` of the processor's task.
    */
-  readonly debounce?: Debounce;
+  readonly debounce?: Debounce | null;
   /**
    * What happens if the app has unfinished runs with the same processor and `key`, whether or not they have `overlap`.
    * Runs that wait for their time or for a retry count too. Runs of jobs don't: they obey their job's `overlap`.
@@ -144,9 +146,9 @@ export interface Submission extends Work {
    * A new run starts only when the earlier ones have ended. So does the replay of its dead letter, which cancels nothing
    * and is never skipped, but can be superseded: see `dead.replay`. A submission whose `idempotencyKey` is known changes
    * nothing. One client stores its submissions for a key in the order of its calls.
-   * Can't be combined with `debounce`, `parts` or `broadcast`.
+   * Can't be combined with `debounce`, `parts` or `broadcast`. Null switches off the `overlap` of the processor's task.
    */
-  readonly overlap?: 'cancel-previous' | 'skip';
+  readonly overlap?: 'cancel-previous' | 'skip' | null;
 }
 
 /** `W` (a job or a submission) with the argument type of processor `P`. */
@@ -389,7 +391,8 @@ export function runSubmit(
   format?: PayloadFormat,
   items?: number,
 ): taskd.RunSubmit.$Properties {
-  const submission = checkOptions(options, 'a submission', submissionNames, submissionRemedies);
+  let submission = checkOptions(options, 'a submission', submissionNames, submissionRemedies);
+  if (submission.debounce === null || submission.overlap === null) submission = withoutSwitchedOff(submission);
   checkNewProcessor(submission.processor);
   const { delayMs } = submission;
   const runAtMs = submission.runAtMs === undefined ? undefined : Math.ceil(dueInstantMs(submission.runAtMs, 'runAtMs'));
@@ -419,10 +422,10 @@ export function runSubmit(
     policy: runPolicyOf(submission, 'run', items),
     idempotencyKey: checkedIdempotencyKey(submission),
     idempotencyMs: submission.idempotencyKey === undefined ? 0 : (submission.idempotencyMs ?? dayMs),
-    followsTask: true,
+    followsTask: followsWholeTask,
     argumentsChecksum: submission.idempotencyKey === undefined ? null : argumentsChecksum(submission, format),
   };
-  if (submission.debounce !== undefined) addDebounce(record, submission.debounce);
+  if (submission.debounce != null) addDebounce(record, submission.debounce);
   return record;
 }
 

@@ -53,7 +53,8 @@ function settingsFromTask(job: Job, stored: Job, origins: Origins): object {
     isSet(of[name]) && (name !== 'attemptsMax' || of[name] !== attemptsDefault);
   const settings: Record<string, unknown> = {};
   for (const name of inheritable) {
-    if (name === 'overlap' || name === 'idempotencyKey' || !has(job, name)) continue;
+    if (name === 'overlap' || name === 'idempotencyKey' || name === 'delayMs' || name === 'debounce') continue;
+    if (!has(job, name)) continue;
     if (name === 'labels' || name === 'uses') {
       const names = name === 'labels' ? origins.ownLabels : origins.ownUses;
       const own = origins.inherited & Bit[name] ? (names ?? []) : Object.keys(stored[name] ?? {});

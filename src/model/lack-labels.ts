@@ -5,8 +5,8 @@
  */
 import type { taskd } from '../net/wire/generated/messages.js';
 
-/** The settings that a worker computes for a run that began by name. */
-export const computables = ['key', 'labels', 'uses', 'idempotencyKey'] as const;
+/** The settings that a worker computes for a run that began by name. Of `debounce`, it computes the key. */
+export const computables = ['key', 'labels', 'uses', 'idempotencyKey', 'debounce'] as const;
 export type Computable = (typeof computables)[number];
 /** Those that have a lack label. */
 export const lackLabelled = ['key', 'labels', 'uses'] as const;

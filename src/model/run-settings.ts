@@ -50,6 +50,7 @@ export function taskSettingsIn(
 ): RunSettings {
   const ofTask: Record<string, unknown> = {};
   for (const name of inheritable) {
+    if (name === 'delayMs' || name === 'debounce') continue;
     const value = settings[name];
     if (value === undefined || (inherited & Bit[name]) === 0) continue;
     if (name === 'labels' || name === 'uses') {

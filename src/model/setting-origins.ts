@@ -13,13 +13,16 @@ import { isSet } from './setting-catalogue.js';
 export const inheritable = [
   'attemptsMax', 'delaysMs', 'timeoutMs', 'priority', 'key', 'concurrency', 'rate', 'share', 'ordered', 'labels', 'uses',
   'strategy', 'tags', 'worker', 'workerZone', 'parts', 'broadcast', 'summary', 'overlap', 'startWithinMs', 'finishWithinMs',
-  'allowFailures', 'idempotencyKey',
+  'allowFailures', 'idempotencyKey', 'delayMs', 'debounce',
 ] as const;
 export type Inheritable = (typeof inheritable)[number];
 
 export const Bit = Object.fromEntries(inheritable.map((name, i) => [name, 1 << i])) as Readonly<
   Record<Inheritable, number>
 >;
+
+/** The value of `RunSubmit.followsTask` with which a run also takes its task's delay, overlap and debounce. */
+export const followsWholeTask = 2;
 
 /** See `RetryPolicy`. */
 export interface Origins {
@@ -43,8 +46,9 @@ export function isOwn({ inherited, explicit }: Origins, bit: number, hasValue: b
 
 /** The bits of the settings that a declaration has, as constants or as functions. */
 export function declaredBits(declaration: taskd.TaskDeclaration.$Properties): number {
-  const { retry, policy, timeoutMs, priority, idempotencyKey, computed } = declaration;
-  const values: Partial<Record<Inheritable, unknown>> = { ...policy, ...retry, timeoutMs, priority, idempotencyKey };
+  const { retry, policy, timeoutMs, priority, idempotencyKey, delayMs, debounce, computed } = declaration;
+  const ofSubmit = { timeoutMs, priority, idempotencyKey, delayMs, debounce };
+  const values: Partial<Record<Inheritable, unknown>> = { ...policy, ...retry, ...ofSubmit };
   return inheritable.reduce(
     (bits, name) => (isSet(values[name]) || computed?.includes(name) ? bits | Bit[name] : bits),
     0,

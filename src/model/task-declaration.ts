@@ -2,9 +2,10 @@
 import { taskd } from '../net/wire/generated/messages.js';
 import { computedNames, type DeclaredTask, partsOf, withSamples } from './declared-task.js';
 import { checkRetry, type Retry, runSubmit } from './job-definition.js';
+import { computables } from './lack-labels.js';
 
 /** The values of `TaskDeclaration.computed`, in their order. @internal */
-export const computableNames: readonly string[] = ['debounce', 'idempotencyKey', 'key', 'labels', 'uses'];
+export const computableNames: readonly string[] = computables.toSorted();
 /** @internal */
 export const declarationBytesMax: number = 64 * 1024;
 const schemaBytesMax = declarationBytesMax / 2;

@@ -85,6 +85,14 @@ export function overridden(origins: Origins, options: object): Origins {
   };
 }
 
+/** Returns a submission by name without the `debounce` and `overlap` that it switches off with null. @internal */
+export function withoutSwitchedOff<W extends { readonly debounce?: unknown; readonly overlap?: unknown }>(work: W): W {
+  const { debounce, overlap } = work;
+  const { explicit, ...origins } = markedOrigins(work) ?? { inherited: 0, explicit: defaultBits(work) };
+  const rest = { ...work, debounce: debounce ?? undefined, overlap: overlap ?? undefined };
+  return withOrigins(rest, { ...origins, explicit: explicit | bitsWhere({ debounce, overlap }, isNull) });
+}
+
 /** The check of the setting refuses anything but an object. */
 function givenNames(values: object | null): string[] {
   const names: string[] = [];

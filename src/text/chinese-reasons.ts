@@ -34,6 +34,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   sleep: '休眠 {"name"} 结束[（{time}）]',
   stepRetry: '步骤 {"name"} 的下一次尝试[（{time}）]',
   preparation: '持有任务 {processor} 当前声明的执行器计算它的键、标签或预算',
+  rivalKey: '执行器算出 {processor} 其他运行的键，它们可能与本次运行重复或取代它',
   earlierKey: '执行器算出 {processor} 更早一次运行的键，它可能是同一个有序键',
   partsCreated: '各分片创建完成',
   parts: '{total} 个分片：{succeeded} 个已成功，{failed} 个已失败[；{missing} 个尚未提交]',

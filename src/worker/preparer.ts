@@ -1,6 +1,7 @@
 /** Answers the owner's requests for the settings that a task computes. See proto/preparations.proto. */
 
 import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { checkedDebounceKey } from '../model/debounce.js';
 import { checkedIdempotencyKey } from '../model/job-definition.js';
 import type { Computable } from '../model/lack-labels.js';
 import { runPolicyOf } from '../model/policy.js';
@@ -29,6 +30,7 @@ export type Asked = Pick<taskd.Preparation, 'processor' | 'arguments' | 'setting
 
 /** Returns the field of an answer for what a task's function has returned. Throws INVALID for an invalid value. */
 export function preparedValue(setting: Computable, value: unknown): Prepared {
+  if (setting === 'debounce') return { debounce: checkedDebounceKey(value) };
   const given = { [setting]: value };
   if (setting === 'idempotencyKey') return { idempotencyKey: checkedIdempotencyKey(given) };
   return { [setting]: runPolicyOf(given, 'run')?.[setting] };

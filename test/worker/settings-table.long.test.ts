@@ -1,13 +1,20 @@
 /**
  * Crosses every setting of a task with every way to start a run. A setting must hold, unless `exceptions` has a reason for
  * that pair, and then it must not. docs/reference/rules/task-settings.md has the same table for users.
+ *
+ * Each way to submit must also execute the same runs at the same times as `client.submit`.
  */
 import { z } from 'zod';
+import { parseJsonBody } from '../../src/admin/http/json-body.js';
+import type { ApiCall } from '../../src/admin/http/route.js';
+import { routes } from '../../src/admin/http/routes.js';
+import { atOnce } from '../../src/base/sliced.js';
 import { ErrorCode, isTaskdError, type Job, type RunSettings, type TaskdClient } from '../../src/client/client.js';
 import { Outbox } from '../../src/client/outbox/outbox.js';
 import { taskSettingNames } from '../../src/model/declared-task.js';
 import type { SettingName } from '../../src/model/generated/settings.js';
 import { allSettings } from '../../src/model/setting-catalogue.js';
+import { control } from '../../src/programs/taskctl/control.js';
 import { type DeclaredTask, NonRetryable, type TaskContext, task } from '../../src/worker/worker.js';
 import { onStage, type Stage } from '../roles/scheduler/policy-world.js';
 import t from '../support/tap.js';
@@ -136,19 +143,56 @@ const named = ({ name }: DeclaredTask, n: number) => ({ processor: name, argumen
 /** A job that fires once, soon after the start. */
 const once = { afterEndMs: 3_000_000 };
 
-async function throughOutbox({ client: { outboxLink }, task }: Scene, n: number): Promise<unknown> {
+async function throughOutbox({ client: { outboxLink }, task }: Scene, n: number, isByName = false): Promise<unknown> {
   let submission: Uint8Array | undefined;
   const query = async (_: string, values: string[]) => {
     submission = Buffer.from(values[2]!, 'base64');
     return [{ count: '1' }];
   };
-  await new Outbox().submit({ query }, task, n);
+  await (isByName ? new Outbox().submit({ query }, app, named(task, n)) : new Outbox().submit({ query }, task, n));
   const row = { id: `${n}`, key: `${task.name} ${n}`, submission, ageMs: 0 };
   return outboxLink.submit(await outboxLink.position(app), [row]);
 }
 
+/** Calls an operation of the HTTP API as its server does, which can't be simulated. */
+function overHttp(client: TaskdClient, id: string, body: object): Promise<unknown> {
+  const route = routes.find((each) => each.id === id)!;
+  const parsed = route.body!.parse(atOnce(parseJsonBody(json(body), 'the body')));
+  return route.handle({ client, path: { app }, query: {}, body: parsed } as unknown as ApiCall);
+}
+
+async function withTaskctl({ client, task }: Scene, n: number): Promise<void> {
+  let said = '';
+  const say = (text: string): void => void (said += text);
+  const shared = new Proxy(client, {
+    get(_, name) {
+      const member = name === 'close' ? async () => {} : Reflect.get(client, name);
+      return typeof member === 'function' ? member.bind(client) : member;
+    },
+  });
+  const code = await control(['runs', 'submit', app, task.name, '--args', `${n}`, '--json'], {
+    ...{ nowMs: 0, environment: { TASKD_SERVER: 'server:1' }, onStop() {} },
+    ...{ sink: { out: say, err: say }, connect: async () => shared },
+  } as never);
+  if (code !== 0) throw new Error(said);
+}
+
+/** The ways to submit one run. */
+const submits = {
+  'client.submit': ({ client, task }, n) => client.submit(task, n),
+  'outbox.submit': throughOutbox,
+  'submit by name': ({ client, task }, n) => client.runs.submit(app, named(task, n)),
+  'submitMany by name': ({ client, task }, n) => client.runs.submitMany(app, [named(task, n)]),
+  'outbox by name': (scene, n) => throughOutbox(scene, n, true),
+  HTTP: ({ client, task }, n) => overHttp(client, 'submitRun', named(task, n)),
+  'many over HTTP': ({ client, task }, n) => overHttp(client, 'submitRuns', { runs: [named(task, n)] }),
+  taskctl: withTaskctl,
+  // The request of `startRun` in src/admin/console/run-actions.ts.
+  console: ({ client, task }, n) => overHttp(client, 'submitRun', { ...named(task, n), byHand: true }),
+} satisfies Record<string, (scene: Scene, n: number) => Promise<unknown>>;
+
 const ways = {
-  'client.submit': { start: twice(({ client, task }, n) => client.submit(task, n)) },
+  'client.submit': { start: twice(submits['client.submit']) },
   'client.run': { start: twice(({ client, task }, n) => client.run(task, n)) },
   'client.submitMany': { start: ({ client, task }) => client.submitMany(task, [1, 2]) },
   'outbox.submit': { start: twice(throughOutbox) },
@@ -185,7 +229,7 @@ const ways = {
       return client.dead.replay(dead!.id, { arguments: 1 });
     },
   },
-  'submit by name': { start: twice(({ client, task }, n) => client.runs.submit(app, named(task, n))) },
+  'submit by name': { start: twice(submits['submit by name']) },
   'signal by name': {
     start: twice(({ client, task }, n) =>
       client.runs.signal({ app, idempotencyKey: `own ${task.name} ${n}` }, 'go', 0, { submit: named(task, n) }),
@@ -215,9 +259,10 @@ const ofJobs = ['jobs.put', 'schedule', 'jobs.run with other arguments', 'jobs.u
 const exceptions: readonly Exception[] = [
   {
     settings: ['debounce', 'overlap', 'delayMs'],
-    ways: [...byName, 'summary'],
-    reason: 'they act at the submit, before the server adds the settings of the task',
+    ways: ['map by name', 'job by name', 'summary'],
+    reason: 'these concern the submit of a single run',
   },
+  { settings: ['debounce', 'overlap'], ways: ['call by name'], reason: 'each call needs a child of its own' },
   {
     settings: keys,
     ways: [...byName.filter((way) => way !== 'submit by name'), 'summary'],
@@ -345,6 +390,88 @@ for (const [wayName, way] of Object.entries<Way>(ways)) {
     }),
   );
 }
+
+const parity = (n: number): string => `${n % 2}`;
+/** The submit of `n` happens at the nth of these times. Some come while a run executes, and some after a pause. */
+const submitTimesMs = [0, 200, 400, 600, 800, 2_400, 2_600, 3_400, 4_400, 4_600, 9_400, 9_600];
+/** Settings whose effect depends on the other submits. */
+const rivalries: Record<string, object> = {
+  'skip with key()': { overlap: 'skip', key: parity },
+  'cancel-previous': { overlap: 'cancel-previous' },
+  'cancel-previous with key()': { overlap: 'cancel-previous', key: parity },
+  'cancel-previous with delayMs': { overlap: 'cancel-previous', key: parity, delayMs: 1_100 },
+  'skip with delayMs': { overlap: 'skip', delayMs: 1_100 },
+  'skip with ordered': { overlap: 'skip', ordered: true, key: parity },
+  'debounce with a constant key': { debounce: { key: 'all', delayMs: 500 } },
+  'debounce with key()': { debounce: { key: parity, delayMs: 1_100 } },
+  'debounce without a delay': { debounce: { key: parity, delayMs: 0 } },
+  'debounce with maxDelayMs': { debounce: { key: parity, delayMs: 2_100, maxDelayMs: 2_900 } },
+  'debounce with labels()': { debounce: { key: parity, delayMs: 500 }, labels: (n: number) => ({ n: `${n}` }) },
+  'debounce with idempotencyKey': { debounce: { key: 'all', delayMs: 500 }, idempotencyKey: (n: number) => `${n % 4}` },
+};
+
+type Execution = [what: string, atMs: number];
+
+/** Returns what each task has executed, and when. */
+async function timelines(submit: (scene: Scene, n: number) => Promise<unknown>): Promise<Record<string, Execution[]>> {
+  const executed: Record<string, Execution[]> = {};
+  await onStage(async (stage) => {
+    const { client } = stage;
+    let beganMs = 0;
+    const declare = (name: string, settings: object): DeclaredTask<number> => {
+      executed[name] = [];
+      return task({
+        ...{ app, name: name.replaceAll(' ', '-'), ...settings },
+        async run(n: number, { labels, signal }) {
+          const atMs = stage.now() - beganMs;
+          // The run doesn't end just when a submit comes.
+          await stage.elapse(750);
+          executed[name]!.push([`${n} ${json(labels)}${signal.aborted ? ' cancelled' : ''}`, atMs]);
+        },
+      });
+    };
+    const settings = {
+      ...Object.fromEntries(Object.entries(rows).map(([name, row]) => [name, row.declared])),
+      ...rivalries,
+    };
+    const tasks = Object.entries(settings).map(([name, declared]) => declare(name, declared));
+    const all = [...tasks, declare('sum', {}), task({ app, name: 'lenient sum', run() {} })];
+    await client.budgets.put(app, 'budget', { concurrency: 1_000 });
+    await stage.worker({}, { tasks: all, workerId: 'the worker', tags: ['big'], slots: 900 } as never);
+    beganMs = stage.now();
+    const scene = (task: DeclaredTask<number>) => ({ client, task }) as Scene;
+    await Promise.all(
+      submitTimesMs.map(async (ms, n) => {
+        await stage.elapse(ms);
+        await Promise.all(tasks.map((each) => submit(scene(each), n)));
+      }),
+    );
+    await stage.elapse(4 * lateMs);
+  });
+  for (const lines of Object.values(executed))
+    lines.sort(([a, aMs], [b, bMs]) => a.localeCompare(b, 'en', { numeric: true }) || aMs - bMs);
+  return executed;
+}
+
+t.test('each way to submit executes the same runs at the same times', async (t) => {
+  const { 'client.submit': withTask, ...others } = submits;
+  const expected = await timelines(withTask);
+  /** A request takes a few milliseconds. */
+  const check = (found: Execution[], wanted: Execution[], message: string): void => {
+    const near = (ms: number, wantedMs = -1): number => (Math.abs(ms - wantedMs) < 50 ? wantedMs : ms);
+    t.same(
+      found.map(([what, ms], i) => [what, near(ms, wanted[i]?.[1])]),
+      wanted,
+      message,
+    );
+  };
+  const merged = Object.entries({ '4 {}': 1_300, '6 {}': 3_100, '7 {}': 3_900, '9 {}': 5_100, '11 {}': 10_100 });
+  check(expected['debounce with a constant key']!, merged, 'with the task');
+  for (const [name, submit] of Object.entries(others)) {
+    const executed = await timelines(submit);
+    for (const setting in expected) check(executed[setting]!, expected[setting]!, `${name}: ${setting}`);
+  }
+});
 
 t.test("the settings of a schedule hold for the task's own job, and for no other", (t) =>
   onStage(async ({ client: { jobs, calendars } }) => {

@@ -31,7 +31,7 @@ def test_the_declaration_of_a_task() -> None:
     def bill(ctx: taskd.Context, tenant: str, lines: list[Line], note=None, *, mixed: Taskd) -> None: ...  # type: ignore[no-untyped-def]
 
     worker = taskd.Worker("mail", url=URL)
-    worker.processor(send, attempts_max=1)
+    worker.processor(send)
     worker.task(bill, attempts_max=14, concurrency=2, labels=lambda tenant: {}, idempotency_for=5, timeout=None)
     [(name, declaration)] = worker._login_profile()["tasks"].items()
     schema = declaration.pop("schema")

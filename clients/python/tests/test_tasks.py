@@ -97,7 +97,7 @@ def test_the_retry_and_timeout_hold_however_a_run_began(client: taskd.Client, wo
     assert seen == [(2, False, True), (2, True, True), (1, True, True)]
 
 
-def test_a_processor_gives_a_job_its_options_and_warns_once(
+def test_a_processor_gives_all_its_runs_its_options(
     client: taskd.Client, worker: taskd.Worker, app: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     @worker.processor(attempts_max=1, delay=0, labels={"team": "a"})
@@ -108,10 +108,38 @@ def test_a_processor_gives_a_job_its_options_and_warns_once(
     with worker, caplog.at_level(logging.WARNING, "taskd"):
         assert [client.result(each) for each in (client.run_job(app, "monthly"), pay.submit())] == [1, 1]
         assert not caplog.messages
-        assert [client.result(client.submit(app, "pay")) for _ in range(2)] == [14, 14]
+        assert [client.result(client.submit(app, "pay")) for _ in range(2)] == [1, 1]
         taskd.Worker(app).processor(name="many", batch=taskd.Batch(2, 0), step_retry=taskd.Retry(2))(send)  # type: ignore[call-overload]
-    lacks, ignores = caplog.messages
-    assert "lacks the attempts_max of the processor 'pay'" in lacks and "'many' ignores step_retry" in ignores
+    [ignores] = caplog.messages
+    assert "'many' ignores step_retry" in ignores
+
+
+@pytest.mark.parametrize("key", ["all", lambda tenant: tenant])
+def test_a_debounce_holds_with_the_task_and_by_name(
+    client: taskd.Client, worker: taskd.Worker, app: str, key: Any
+) -> None:
+    task = worker.task(send, debounce=taskd.Debounce(key=key, delay=3_600, max_delay=7_200))
+    with worker:
+        first = task.submit("ann")
+        assert task.submit("bob") == first
+        by_name = client.submit(app, "send", {"to": "cy"})
+        until(lambda: client.get(by_name).duplicate_of == first)
+        at_once = task.options(debounce=None).submit("di"), client.submit(app, "send", {"to": "di"}, debounce=None)
+        assert [client.result(each) for each in at_once] == ["di of own"] * 2
+        assert client.get(first).arguments == {"to": "cy"}
+    assert run_processor(task, {"to": "ed"}) == "ed of own"
+    with pytest.raises(TypeError, match="debounce is a function"):
+        offline(debounce=lambda to: to)
+    with pytest.raises(taskd.InvalidRequest, match=r"write taskd\.Debounce"):
+        offline(debounce={"key": "k"})
+
+
+def test_none_switches_off_an_option_of_a_processor(client: taskd.Client, worker: taskd.Worker, app: str) -> None:
+    later = worker.processor(lambda ctx: dict(ctx.labels), name="later", delay=3_600, labels={"team": "a"})
+    with worker:
+        assert client.result(later.options(delay=0, labels=None).submit()) == {}
+        assert client.result(client.submit(app, "later", delay=0)) == {"team": "a"}
+        assert client.get(client.submit(app, "later")).state == "SCHEDULED"
 
 
 def test_settings_of_a_submit_and_of_a_job() -> None:

@@ -19,7 +19,7 @@ export const taskDeclaration: z.ZodType<object> = namedObject('TaskDeclaration',
     .array(namedEnum('ComputedSetting', computableNames as [string, ...string[]]))
     .nullish()
     .describe(
-      'The settings that are functions of a run\'s arguments. For "debounce", that is its key. With "key", "labels" or "uses", the worker must keep a request to /workers/{worker}/preparations open',
+      'The settings that are functions of a run\'s arguments. For "debounce", that is its key. With any of them, the worker must keep a request to /workers/{worker}/preparations open',
     ),
   signals: z
     .array(z.string().min(1).max(stepNameLengthMax))

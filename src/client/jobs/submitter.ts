@@ -417,7 +417,7 @@ export function encodeSubmit(record: taskd.RunSubmit.$Properties, { appId }: Pic
   if (policy) fields.bytes(0x5a, policy.buf, policy.pos);
   fields.text(0x62, key);
   if (key !== '' && record.idempotencyMs != null) fields.optional(0x68, record.idempotencyMs);
-  if (record.followsTask) fields.number(0x88, 1);
+  fields.number(0x88, record.followsTask ?? 0);
   if (record.argumentsChecksum != null) fields.optional(0x910, record.argumentsChecksum);
   return fields.finish();
 }

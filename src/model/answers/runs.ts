@@ -89,7 +89,7 @@ export const run: Answer = {
     replayedAs: { kind: 'text', unset: 'absent',
       help: 'Id of the run that replays this dead run, as long as that run is kept. Lists and searches lack it', inLibrary: 'Use `runs.get`.' },
     duplicateOf: { kind: 'text', unset: 'absent',
-      help: "Set if the run was CANCELLED without executing, because this other run had its task's idempotency key" },
+      help: "Set if the run was CANCELLED without executing, because this other run does its work: by its task's idempotency key, debounce or overlap" },
     key: { kind: 'text', ...link,
       help: 'The setting "key", which groups related runs for fairness, limits and order. It is not the idempotency key' },
     ordered: { kind: 'flag', unset: 'absent', help: "Set if the run keeps its place in its key's order" },

@@ -3,7 +3,7 @@
 import type { Logger } from '../../base/logger.js';
 import { changesBetween, type Path, snapshotOf } from '../../base/value-changes.js';
 import { isAddition, type Sending } from '../../model/completed-payload.js';
-import { type DeclaredTask, formatOfArguments, partsOf } from '../../model/declared-task.js';
+import { type DeclaredTask, type Fields, formatOfArguments, partsOf } from '../../model/declared-task.js';
 import { computables, failureWarning } from '../../model/lack-labels.js';
 import { argumentBytes, decodePayload, type PayloadFormat } from '../../model/payload.js';
 import { arrivalOf, withParsed } from '../../model/schema-check.js';
@@ -68,7 +68,7 @@ function computedBy(task: DeclaredTask, args: unknown, settings: readonly string
   const { submission } = partsOf(task);
   const prepared: Prepared = {};
   for (const setting of computables) {
-    const compute = submission[setting];
+    const compute = setting === 'debounce' ? (submission[setting] as Fields | undefined)?.['key'] : submission[setting];
     if (typeof compute !== 'function' || !settings.includes(setting)) continue;
     try {
       const value: unknown = compute(args);

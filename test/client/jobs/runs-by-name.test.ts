@@ -88,7 +88,7 @@ t.test('a constant key holds too, also for the rows of an outbox', (t) =>
     await start();
     await awaited('a');
     await awaited('b');
-    const submission = taskd.RunSubmit.encode({ processor: 'charge', followsTask: true }).finish();
+    const submission = taskd.RunSubmit.encode({ processor: 'charge', followsTask: 1 }).finish();
     await outboxLink.submit(await outboxLink.position(app), [{ key: 'row', submission, ageMs: 0 }]);
     await stage.elapse(1_000);
     t.same(charged, ['a']);

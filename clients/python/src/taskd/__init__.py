@@ -47,7 +47,7 @@ from ._errors import (
 from ._events import Attempt, current_run
 from ._many_runs import BulkCount
 from ._middleware import Middleware
-from ._model import RunKey
+from ._model import Debounce, RunKey
 from ._pool.processes import ProcessPool
 from ._processor import Processor
 from ._retry import Retry
@@ -72,6 +72,7 @@ __all__ = [
     "Client",
     "Conflict",
     "Context",
+    "Debounce",
     "EndedRunId",
     "Erased",
     "Interrupted",

@@ -201,7 +201,9 @@ class Run:
     replayed_as: str | None = field(default=None, repr=False)
     """Id of the run that replays this dead run, as long as that run is kept. Lists and searches lack it."""
     duplicate_of: str | None = field(default=None, repr=False)
-    """Set if the run was CANCELLED without executing, because this other run had its task's idempotency key."""
+    """Set if the run was CANCELLED without executing, because this other run does its work: by its task's
+    idempotency key, debounce or overlap.
+    """
     key: str | None = field(default=None, repr=False)
     """The setting `key`, which groups related runs for fairness, limits and order. It is not the idempotency key."""
     ordered: bool = field(default=False, repr=False)

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._errors import InvalidRequest
-from ._model import Json, fields_of
+from ._model import Json, fields_of, function_in
 from ._packing import to_json
 
 # The server's limits.
@@ -30,7 +30,7 @@ def declaration_of(app: str, name: str, settings: Mapping[str, Any], schema: Jso
         fields: Json = to_json(fields_of(constants, app))
     except (InvalidRequest, TypeError) as error:
         raise InvalidRequest(f"task {name!r}: {error}") from None
-    computed = sorted(fields_of({option: None for option, each in given.items() if callable(each)}))
+    computed = sorted(fields_of({option: None for option, each in given.items() if function_in(option, each)}))
     return fields | ({"computed": computed} if computed else {}) | ({"schema": schema} if schema else {})
 
 

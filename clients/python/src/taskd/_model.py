@@ -3,13 +3,13 @@
 import functools
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Literal, TypeAlias, TypedDict
+from typing import Any, Literal, NotRequired, TypeAlias, TypedDict
 
 from ._errors import InvalidRequest
-from ._origins import FROM_TASK, origin_fields
+from ._origins import FROM_TASK, START_OPTIONS, origin_fields
 from ._packing import json_text, pack
 from ._submittable import Submittable
 
@@ -72,10 +72,22 @@ class WorkOptions(FixedOptions, total=False):
     uses: Mapping[str, int] | None
 
 
+class Debounce(TypedDict):
+    """Merges the submits with one key into one run, which gets the last arguments."""
+
+    key: str | Callable[..., str]
+    """Only a task can have a function here."""
+    delay: Duration
+    """The run is due when the key has had no submit for this long."""
+    max_delay: NotRequired[Duration | None]
+    """It is due at the latest this long after its first submit. Default: no limit."""
+
+
 class RunOptions(WorkOptions, total=False):
     delay: Duration
     run_at: datetime
     overlap: Literal["cancel-previous", "skip"] | None
+    debounce: Debounce | None
     idempotency_for: Duration
     """The run keeps its `idempotency_key` for this long after its submit, and until it has ended. Default: a day."""
 
@@ -170,6 +182,8 @@ def fields_of(options: Mapping[str, Any], app: str | None = None) -> Json:
             fields |= origin_fields(options, _field_name)
         elif option in ("labels", "uses") and isinstance(value, Mapping):
             fields[name] = dict(value)
+        elif option == "debounce" and value is not None:
+            fields[name] = _debounce_fields(value)
         elif option == "rate" and value is not None:
             if not isinstance(value, tuple | list) or len(value) != 2:
                 raise InvalidRequest(f"rate is {value!r}: give a count and a duration, such as (100, 60)")
@@ -181,6 +195,23 @@ def fields_of(options: Mapping[str, Any], app: str | None = None) -> Json:
         else:
             fields[name] = value
     return fields
+
+
+def _debounce_fields(debounce: object) -> Json:
+    """A function for the key is left out. The server checks the ranges."""
+    known = Debounce.__annotations__.keys()
+    if not isinstance(debounce, Mapping) or not {"key", "delay"} <= debounce.keys() <= known:
+        raise InvalidRequest(f'debounce is {debounce!r}: write taskd.Debounce(key="…", delay=5), and maybe max_delay')
+    fields: Json = {} if callable(debounce["key"]) else {"key": debounce["key"]}
+    fields["delayMs"] = milliseconds(debounce["delay"])
+    most = debounce.get("max_delay")
+    return fields if most is None else fields | {"maxDelayMs": milliseconds(most)}
+
+
+def function_in(option: str, value: Any) -> Callable[..., Any] | None:
+    """Returns the function that computes this setting of a task, if it has one."""
+    given = value.get("key") if option == "debounce" and isinstance(value, Mapping) else value
+    return given if callable(given) else None
 
 
 def with_names(options: Mapping[str, Any], app: str | None) -> Mapping[str, Any]:
@@ -204,7 +235,11 @@ def _upstream(job: object, app: str | None) -> object:
 def run_fields_of(options: Mapping[str, Any], app: str | None = None) -> Json:
     """Like `fields_of`, for a submission. It leaves out what can't be null there, or need not be."""
     fields = fields_of(options, app)
-    for name in ("idempotencyKey", "overlap", "argumentsTypes"):
+    if FROM_TASK not in options and (off := [each for each in START_OPTIONS if options.get(each, "") is None]):
+        fields["switchedOff"] = list(map(_field_name, off))
+    if function_in("debounce", options.get("debounce")):
+        raise InvalidRequest("the key of debounce is a function: give a string, or declare it with @worker.task")
+    for name in ("idempotencyKey", "overlap", "debounce", "delayMs", "argumentsTypes"):
         if fields.get(name, "") is None:
             del fields[name]
     return fields

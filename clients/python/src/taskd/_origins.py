@@ -9,10 +9,14 @@ from typing import Any
 
 FROM_TASK = "from_task"
 
+START_OPTIONS = ("delay", "overlap", "debounce")
+"""None switches these off, also in a call by name."""
+
 _MERGED = {"labels": "ownLabels", "uses": "ownUses"}
 _INHERITABLE = {"attempts_max", "delays", "timeout", "priority", "key", "concurrency", "rate", "share", "ordered"}
 _INHERITABLE |= {*_MERGED, "strategy", "tags", "worker", "worker_zone", "parts", "broadcast", "summary", "overlap"}
 _INHERITABLE |= {"start_within", "finish_within", "allow_failures"}
+_SWITCHABLE = {*_INHERITABLE, *START_OPTIONS}
 
 
 def inherited(of_task: Mapping[str, Any], of_caller: Mapping[str, Any]) -> dict[str, Any]:
@@ -26,11 +30,17 @@ def inherited(of_task: Mapping[str, Any], of_caller: Mapping[str, Any]) -> dict[
     return values
 
 
+def with_switched_off(options: dict[str, Any]) -> dict[str, Any]:
+    """For a processor, whose options all count as the caller's. The server must not fill in those that are None."""
+    is_off = any(each is None and name in _SWITCHABLE for name, each in options.items())
+    return {FROM_TASK: {}, **options} if is_off else options
+
+
 def origin_fields(options: Mapping[str, Any], field_name: Callable[[str], str]) -> dict[str, list[str]]:
     """Returns the fields of a request that stand for `from_task`."""
     of_task = options[FROM_TASK]
     kept = [name for name, each in of_task.items() if options.get(name) == each or _is_added(name, options.get(name))]
-    off = [name for name, each in options.items() if each is None and name in _INHERITABLE and name not in kept]
+    off = [name for name, each in options.items() if each is None and name in _SWITCHABLE and name not in kept]
     fields = {"switchedOff": list(map(field_name, off))}
     for name, field in _MERGED.items():
         if name in kept and _is_added(name, options.get(name)):

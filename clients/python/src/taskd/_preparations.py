@@ -75,6 +75,8 @@ def answer_preparation(task: Task[..., Any], request: Json) -> Json:
         try:
             option = "idempotency_key" if name == "idempotencyKey" else name
             value = to_json(fields_of(task._computed({option: task._of_run[option]}, bound)))
+            if name == "debounce":
+                value = {name: value[name].get("key")}
             if len(json_text(answer | value).encode(errors="backslashreplace")) > _ANSWER_BYTES_MAX:
                 raise InvalidRequest("its value is too large: shorten it")
             answer |= value

@@ -23,9 +23,11 @@ from typing import (
 from ._annotations import evaluated, locals_around, result_type, signature_of
 from ._batch import Batch
 from ._client import AsyncClient, Client
+from ._declarations import declaration_of
 from ._errors import InvalidRequest
 from ._json_schema import Schemas, has_fields
 from ._model import Duration, JobOptions, Json, RunOptions, with_defaults
+from ._origins import with_switched_off
 from ._packing import pack
 from ._payloads import Lost, Payload, not_arrived
 from ._retry import Retry
@@ -150,12 +152,18 @@ class Processor[**P, R](Submittable[R]):
     def _app(self) -> str:
         return self._destination.app
 
+    def _declared(self) -> Json | None:
+        """Returns the declaration for the worker's login. A processor without options has none."""
+        options = {name: each for name, each in self._options.items() if name != "run_at"}
+        return declaration_of(self._app, self.name, options, None) or None
+
     def _run_options(self, arguments: Any, options: Mapping[str, Any]) -> Any:
-        return {**self._merged(self._options, options), "arguments": self._carried(arguments)[0]}
+        return with_switched_off({**self._merged(self._options, options), "arguments": self._carried(arguments)[0]})
 
     def _job_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
         arguments, _ = self._carried(options.get("arguments"), is_job=True)
-        return self._with_own_for_job(options) | ({} if arguments.json is None else {"arguments": arguments})
+        job = with_switched_off(self._with_own_for_job(options))
+        return job | ({} if arguments.json is None else {"arguments": arguments})
 
     def _with_own_for_job(self, options: Mapping[str, Any]) -> dict[str, Any]:
         own = {name: each for name, each in self._options.items() if name in JobOptions.__optional_keys__}

@@ -18,6 +18,7 @@ from ._json_schema import signal_schemas
 from ._model import (
     RUN_OVERLAPS,
     SCHEDULES,
+    Debounce,
     Duration,
     FixedOptions,
     JobOptions,
@@ -25,6 +26,7 @@ from ._model import (
     RunOptions,
     ScheduleOptions,
     fields_of,
+    function_in,
     with_defaults,
     with_names,
 )
@@ -48,12 +50,14 @@ class TaskSettings(FixedOptions, ScheduleOptions, total=False):
     """With 0, the key is free as soon as the run has ended, so that a signal starts the next run. Default: a day."""
     delay: Duration
     """The task's job doesn't use it."""
+    debounce: Debounce | None
+    """Its `key` may be a function. The task's job doesn't use it."""
     signals: Mapping[str, Any] | None
     """The type of each signal's value, by name. Senders and the worker refuse other names and wrong values."""
 
 
-COMPUTABLE = ("key", "labels", "uses", "idempotency_key")
-"""A worker computes these for a run that began by name."""
+COMPUTABLE = ("key", "labels", "uses", "idempotency_key", "debounce")
+"""A worker computes these for a run that began by name. Of `debounce`, it computes the key."""
 _OF_RUNS = RunOptions.__optional_keys__ | {"idempotency_key"}
 _REMEDIES = {
     "retry": "give attempts_max and delays",
@@ -219,11 +223,15 @@ class Task[**P, R](Processor[P, R]):
                 fields_of({name: value})
             except (InvalidRequest, TypeError) as error:
                 raise InvalidRequest(f"task {self.name!r}: {name} is invalid: {error}") from None
-        elif name not in COMPUTABLE or inspect.iscoroutinefunction(value):
+        if (function := function_in(name, value)) is None:
+            return
+        if name == "debounce" and function is value:
+            raise TypeError(f"task {self.name!r}: debounce is a function: write taskd.Debounce(key=function, delay=5)")
+        if name not in COMPUTABLE or inspect.iscoroutinefunction(function):
             remedy = f"only {', '.join(COMPUTABLE)} can be computed, and not with async"
             raise TypeError(f"task {self.name!r}: {name} is a function: {remedy}")
-        elif (names := self._signature.parameter_names) is not None:
-            wanted = signature_of(value)
+        if (names := self._signature.parameter_names) is not None:
+            wanted = signature_of(function)
             try:
                 wanted.bind(**dict.fromkeys(names & wanted.parameters.keys()))
             except TypeError as error:
@@ -253,7 +261,6 @@ class Task[**P, R](Processor[P, R]):
         return bare
 
     def _declared(self) -> Json:
-        """Returns the declaration for the worker's login."""
         declaration = declaration_of(self._app, self.name, self._of_run, self._signature.schema())
         if self._signals is None:
             return declaration
@@ -295,6 +302,8 @@ class Task[**P, R](Processor[P, R]):
         values = {
             name: self._signature.compute(each, *bound) if callable(each) else each for name, each in settings.items()
         }
+        if function := function_in("debounce", values.get("debounce")):
+            values["debounce"] = {**values["debounce"], "key": self._signature.compute(function, *bound)}
         if isinstance(key := values.get("idempotency_key"), str) and key:
             values["idempotency_key"] = f"{self.name}:{key}"
         return values

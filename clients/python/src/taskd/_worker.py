@@ -6,7 +6,7 @@ import copy
 import os
 import signal
 import socket
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future
 from typing import Any, Concatenate, Literal, Self, Unpack, overload
 
@@ -18,9 +18,9 @@ from ._events import IN_CHILDREN, Event, Listener, Listeners
 from ._http import AsyncHttp, Server
 from ._job_sync import jobs_of
 from ._late_processors import Finder, find_processors
-from ._lease import Lease, logger
+from ._lease import logger
 from ._middleware import Middleware
-from ._model import ATTEMPTS_DEFAULT, Duration, Json, RunOptions, milliseconds, seconds
+from ._model import Duration, Json, RunOptions, function_in, milliseconds, seconds
 from ._outbox.database import Source
 from ._outbox.relay import Relay
 from ._pool.processes import InProcesses, ProcessPool
@@ -31,7 +31,7 @@ from ._processor import BatchDecorator, Decorator, Destination, Processor, check
 from ._removed import checked_removed
 from ._retry import Retry, checked_retry
 from ._session import Session
-from ._task import COMPUTABLE, BatchTaskDecorator, Task, TaskDecorator, TaskSettings
+from ._task import BatchTaskDecorator, Task, TaskDecorator, TaskSettings
 from ._threads import start_daemon
 
 # The server's limits.
@@ -116,7 +116,6 @@ class Worker:
         self._destination, self._plain_json = Destination(app, url), plain_json
         self._loop: asyncio.AbstractEventLoop | None = None
         self._session: Session | None = None
-        self._warned: set[str] = set()
         """The processors that have got a run without their options."""
         self._connecting: Future[None] = Future()
         """Is done when the part of the start that needs no server has succeeded."""
@@ -272,7 +271,7 @@ class Worker:
         batch: Batch | None = None,
         **options: Unpack[RunOptions],
     ) -> Any:
-        """Registers a function under its own name, or under `name`. `options` are the defaults of its `submit`.
+        """Registers a function under its own name, or under `name`. `options` hold for all its runs.
 
         It gets a `Context`, or an `AsyncContext` if it is `async`, and then the run's arguments: a JSON object as
         keyword arguments, and any other value except null as one argument. Plain functions run in threads.
@@ -443,7 +442,7 @@ class Worker:
 
     def _declarations(self, names: Iterable[str]) -> Json:
         found = {name: self._processors[name] for name in names}
-        made = {name: it._declared() if isinstance(it, Task) else self._declarer(name) for name, it in found.items()}
+        made = {name: self._declarer(name) if (own := it._declared()) is None else own for name, it in found.items()}
         return {name: each for name, each in made.items() if each is not None}
 
     def _login_profile(self) -> Json:
@@ -461,10 +460,11 @@ class Worker:
         return profile
 
     async def _work(self, profile: Json) -> None:
-        session = self._session = Session(self._http, self._app, {**profile, "slots": self._slots}, self._execute)
+        execute = self._pool.execute
+        session = self._session = Session(self._http, self._app, {**profile, "slots": self._slots}, execute)
         self._relay = Relay(self._outbox, self._http.server) if self._outbox else None
         tasks = [asyncio.create_task(self._keep(session)), asyncio.create_task(self._drain(session))]
-        computing = {it.name: it for it in self.tasks if any(callable(it._of_run.get(each)) for each in COMPUTABLE)}
+        computing = {it.name: it for it in self.tasks if any(function_in(*each) for each in it._of_run.items())}
         if computing:
             tasks.append(asyncio.create_task(answer_preparations(self._http, session, computing)))
         if self._finder is not None:
@@ -484,15 +484,6 @@ class Worker:
                 stack.push_async_callback(session.log_out)
                 stack.push_async_callback(self._pool.close)  # A child that ends may wake runs, which needs the login.
                 await session.hand_back()
-
-    def _execute(self, lease: Lease) -> Coroutine[Any, Any, None]:
-        processor = self._processors[lease.run["processor"]]
-        if processor._options and processor.name not in self._warned and (option := _lacked(processor, lease.run)):
-            self._warned.add(processor.name)
-            cause = "which holds only for calls that get the processor, not its name"
-            text = "run %s lacks the %s of the processor %r, %s: declare it with @worker.task"
-            logger.warning(text, lease.run["id"], option, processor.name, cause)
-        return self._pool.execute(lease)
 
     def drain(self) -> None:
         """Takes no more runs, and ends the worker when its runs have ended. Returns at once; any thread may call it."""
@@ -602,12 +593,3 @@ def _warn_of_small_batches(task: Task[..., Any]) -> None:
     if task.batch and isinstance(limit, int) and 0 < limit < task.batch.size:
         text = "task %r has concurrency %d, which counts runs, so the runs of one key never fill a batch of %d: %s"
         logger.warning(text, task.name, limit, task.batch.size, "raise it, or limit the calls with Batch(uses=…)")
-
-
-def _lacked(processor: Processor[..., Any], run: Json) -> str | None:
-    """Returns an option of the processor that the run would have if the processor were a task."""
-    if isinstance(processor, Task):
-        return None
-    if run["attemptsMax"] == ATTEMPTS_DEFAULT != (processor._options.get("attempts_max") or ATTEMPTS_DEFAULT):
-        return "attempts_max"
-    return "timeout" if processor._options.get("timeout") and run["deadline"] is None else None

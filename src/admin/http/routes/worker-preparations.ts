@@ -21,6 +21,7 @@ const values = {
   labels: labels.nullish().describe('The computed labels'),
   uses: costs.nullish().describe('The computed costs in budgets'),
   idempotencyKey: z.string().nullish().describe('As it is stored: NAME:KEY'),
+  debounce: z.string().nullish().describe('The computed key of the debounce'),
 };
 const error = z.string().min(1).optional();
 const failure = error.describe('The error of the function that computes this setting');
@@ -38,6 +39,7 @@ const outcome = {
     labels: failure,
     uses: failure,
     idempotencyKey: failure,
+    debounce: failure,
   })
     .optional()
     .describe(
@@ -52,6 +54,7 @@ const uncheckedAnswer = z.strictObject({
   labels: z.unknown().optional(),
   uses: z.unknown().optional(),
   idempotencyKey: z.unknown().optional(),
+  debounce: z.unknown().optional(),
 });
 
 const request = <A extends z.ZodType>(item: A) => ({
@@ -74,7 +77,8 @@ function preparedBy(
     let error = body.failures?.[setting];
     try {
       const given = present(checked(z.object(values), { [setting]: body[setting] }, 'the answer'));
-      Object.assign(prepared, preparedValue(setting, given[setting]));
+      // A missing debounce key is invalid, but only the owner knows whether it has asked for one.
+      if (setting in given) Object.assign(prepared, preparedValue(setting, given[setting]));
     } catch (invalid) {
       error = refusedItem(invalid).error.message;
       warn(setting, error);

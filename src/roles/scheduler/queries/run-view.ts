@@ -198,7 +198,10 @@ function recordedOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDetai
   const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
   if (cause === undefined || run.isErased) return details;
   const { type, value = noBytes } = cause;
-  const isOverlapped = run.isOverlapped || (Boolean(run.job) && type === taskd.RecordType.RUN_SUBMIT);
+  const isPrepared = type === taskd.RecordType.RUN_PREPARED && run.state === taskd.RunState.CANCELLED;
+  const prepared = isPrepared ? taskd.RunPrepared.decode(value) : undefined;
+  const isOfRival = prepared !== undefined && prepared.run !== run.run;
+  const isOverlapped = run.isOverlapped || (Boolean(run.job) && (type === taskd.RecordType.RUN_SUBMIT || isOfRival));
   if (isOverlapped && run.state === taskd.RunState.CANCELLED && !isUnconfirmed(type))
     details.error = 'cancelled by a newer run with the same key';
   else if (isCancelledByItsCaller(run, type, value))
@@ -210,11 +213,9 @@ function recordedOutcome(run: RunEnd, cause: StoredRecord | undefined): RunDetai
     if (result.end > result.start) details.result = value.subarray(result.start, result.end);
     details.resultArtifact = digestIn(value, report.artifact);
     if (error.end > error.start) details.error = fromUtf8.decode(value.subarray(error.start, error.end));
-  } else details.error = errorWithoutReport(run, type, value);
-  if (type === taskd.RecordType.RUN_PREPARED && run.state === taskd.RunState.CANCELLED) {
-    const prepared = taskd.RunPrepared.decode(value);
-    if (prepared.run === run.run) details.duplicateOf = prepared.keyHolder!;
-  }
+  } else if (!isOfRival) details.error = errorWithoutReport(run, type, value);
+  const first = isOfRival ? undefined : (prepared?.keyHolder ?? prepared?.heir);
+  if (first != null) details.duplicateOf = first;
   if (run.isReplaced)
     details.error = `replaced by a newer run with its debounce key${details.error && `. The last attempt: ${details.error}`}`;
   return details;
@@ -266,13 +267,12 @@ function errorWithoutReport({ state, attempt, lost, undoLeft }: RunEnd, type: nu
       return `${orphanError(taskd.PartOrphaned.decode(value).worker)}, and no new worker has replaced it`;
     case taskd.RecordType.RUN_WOKEN:
       return taskd.RunWoken.decode(value).error;
-    case taskd.RecordType.RUN_PREPARED:
-      return (
-        taskd.RunPrepared.decode(value).error ||
-        (state === taskd.RunState.CANCELLED
-          ? "not executed, because another run has its task's idempotency key"
-          : behindCallerError)
-      );
+    case taskd.RecordType.RUN_PREPARED: {
+      const { error, heir } = taskd.RunPrepared.decode(value);
+      if (error !== '' || state !== taskd.RunState.CANCELLED) return error || behindCallerError;
+      if (heir == null) return "not executed, because another run has its task's idempotency key";
+      return "not executed, because another run does its work, by its task's debounce or overlap";
+    }
     case taskd.RecordType.RUN_REFUSED:
       return taskd.RunRefused.decode(value).message;
     case taskd.RecordType.RUN_EXPIRED:

@@ -126,6 +126,8 @@ function ownRunOf({ apps }: WaitServices, driver: ShardDriver, id: number, runId
   const outcomeOf = (cause: StoredRecord | undefined): Outcome => {
     // A replay, or a run with a status, needs other records than the one that ended it.
     if (cause === undefined || run.isReplay || run.statusAt !== undefined) return { id };
+    // Its task's debounce has replaced the arguments that the client has kept.
+    if (run.argumentsAt > runId) return { id };
     const ended = endedRunView(driver.shard, apps.nameOf(run.appId), run, cause);
     const texts = ended.error!.length + (ended.errorCopy?.length ?? 0) + settingsLength(ended);
     const bytes = viewBytes + ended.result!.length + 3 * texts;

@@ -457,7 +457,7 @@ t.test('nothing is left of a run and a removed job with all their settings', (t)
     ...keyed,
     ...fullSettings,
     ...{ traceparent: secret, itemsDigest: bytes, argumentsChecksum: 7, debounce: null },
-    ...{ runAtMs: null, delayMs: null, parent: null, part: 0, outboxRow: null, followsTask: true, resumes: null },
+    ...{ runAtMs: null, delayMs: null, parent: null, part: 0, outboxRow: null, followsTask: 1, resumes: null },
   };
   const put: Filled<taskd.JobPut.$Properties> = {
     ...fullSettings,

@@ -5,7 +5,7 @@ import { budget, deadRun, succeededRun, waitingRun } from './hooks.js';
 import { args, labels, notInPython, pagesItself, payload, traceparent } from './samples.js';
 import { origins, runSettings } from './settings.js';
 
-const debounced = { with: { 'debounce.key': 'k', 'debounce.delayMs': 60_000 }, python: no('it has no debouncing') };
+const debounced = { with: { 'debounce.key': 'k', 'debounce.delayMs': 60_000 } };
 const submission: Record<string, Row> = {
   ...runSettings,
   'debounce.key': { value: 'burst', at: 'debounce.key', ...debounced },

@@ -46,10 +46,12 @@ class AsyncSender:
 
     async def _submit(self, app: str, run: Submission) -> Any:
         request = submit_request(app, run)
-        if not (run.get("ordered") or run.get("overlap")):
+        debounce = run.get("debounce")
+        if not (run.get("ordered") or run.get("overlap") or debounce):
             return await self._send(request)
+        key = (run["processor"], str(debounce["key"])) if debounce else str(run.get("key"))
         # Requests on separate connections can overtake each other, so those of one key take turns.
-        async with self._turns.setdefault((asyncio.get_running_loop(), app, str(run.get("key"))), asyncio.Lock()):
+        async with self._turns.setdefault((asyncio.get_running_loop(), app, key), asyncio.Lock()):
             return await self._send(request)
 
     async def _poll_result(self, wait: ResultWait) -> Any:

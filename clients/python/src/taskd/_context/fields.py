@@ -59,6 +59,7 @@ def call_fields(
             return error
         shared = {"idempotency_key": "an idempotency key"} if merged.get("idempotency_key") is not None else {}
         shared |= {"overlap": "the overlap 'skip'"} if merged.get("overlap") == "skip" else {}
+        shared |= {"debounce": "a debounce"} if merged.get("debounce") is not None else {}
         if shared:
             cause = f"{processor.name!r} has {' and '.join(shared.values())}, but each call has a child of its own"
             off = ", ".join(f"{name}=None" for name in shared)

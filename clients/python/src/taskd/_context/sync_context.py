@@ -213,7 +213,7 @@ class Context(Driver):
 
         `undo`, `undo_retry`, `cancellable` and `catch_up` are as for `step`. A task's arguments are checked when the
         child is submitted, and not when the run resumes. Each call has a child of its own. So if the task has an
-        `idempotency_key` or `overlap="skip"`, pass None for that option.
+        `idempotency_key`, a `debounce` or `overlap="skip"`, pass None for that option.
 
         A child that has succeeded keeps its work. So if it has steps with an `undo`, and this run undoes its own, the
         call needs an `undo`, or `keep=True` to leave that work in place. Otherwise the run gets `is_undo_incomplete`.

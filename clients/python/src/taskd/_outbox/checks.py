@@ -41,8 +41,7 @@ _TYPES: dict[str, tuple[Any, str]] = {
 }
 _PER_KEY = ("concurrency", "rate", "share", "ordered", "overlap")
 _OPTIONS = {*RunOptions.__optional_keys__, "idempotency_key"}
-# `debounce` has the form of the HTTP API.
-_KNOWN = {*_OPTIONS, "processor", "arguments", "debounce", FROM_TASK}
+_KNOWN = {*_OPTIONS, "processor", "arguments", FROM_TASK}
 
 
 def check_run(app: str, run: Mapping[str, Any]) -> None:

@@ -16,7 +16,7 @@ from django.core.exceptions import ImproperlyConfigured
 from .._model import RUN_OVERLAPS, SCHEDULES, RunOptions, ScheduleOptions, with_defaults
 
 # Django has its own `priority` and `run_after`.
-RUN_OPTIONS = {*RunOptions.__annotations__, "idempotency_key"} - {"priority", "run_at"}
+RUN_OPTIONS = {*RunOptions.__annotations__, "idempotency_key"} - {"priority", "run_at", "debounce"}
 _SCHEDULE_OPTIONS = ScheduleOptions.__optional_keys__ - RUN_OPTIONS
 
 _CORE, _PACKAGE = "django.tasks", "django_tasks"

@@ -7,10 +7,11 @@ import type { FixedState } from './fixed-settings.js';
 
 /** Returns what is wrong with the values that a worker has computed, or ''. */
 export function computedProblem(values: Partial<Pick<taskd.RunPrepared, Computable>>): string {
-  const { key = '', labels = [], uses = [], idempotencyKey = '' } = values;
+  const { key = '', labels = [], uses = [], idempotencyKey = '', debounce = '' } = values;
   return (
     lengthProblem('key', key, runKeyBytesMax) ||
     lengthProblem('idempotencyKey', idempotencyKey, runKeyBytesMax) ||
+    lengthProblem('debounce.key', debounce, runKeyBytesMax) ||
     labelsProblem(labels) ||
     usesProblem(uses)
   );

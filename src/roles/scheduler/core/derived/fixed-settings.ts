@@ -2,8 +2,7 @@
  * The *fixed settings* of a task are those that a run gets once, before it begins. This file says which of them a run
  * lacks, and how they combine with the run's own. Replay rules 28 or later, because no task is declared before.
  *
- * A run that began by name never gets its task's `debounce`, `overlap` or `delayMs`. These must act at the submit, which has
- * returned the run's id before the task's settings are added.
+ * start-settings.ts has the rules for `delayMs`, `overlap` and `debounce`.
  */
 
 import { byName, type LabelList, mergedLabels } from '../../../../model/labels.js';
@@ -17,6 +16,7 @@ import type { RunSpec } from '../tables/runs/retry-policy.js';
 import { Trait } from '../tables/runs/run-table.js';
 import type { Tables } from '../tables/shard-state.js';
 import type { TaskEntry } from '../tables/tasks/task-table.js';
+import { openStartBits, startBits } from './start-settings.js';
 
 /** The fixed settings in `RunPolicy` that have one value, and one origin. */
 // biome-ignore format: a list
@@ -39,7 +39,7 @@ export type FixedState = Tables<'runs' | 'queues' | 'specs' | 'tasks' | 'journal
 /** The bits of the fixed settings that are functions in this declaration. */
 export function computedBits(declaration: taskd.TaskDeclaration | undefined): number {
   const has = (name: Computable): number => (declaration?.computed.includes(name) ? Bit[name] : 0);
-  return has('key') | has('labels') | has('uses') | has('idempotencyKey');
+  return has('key') | has('labels') | has('uses') | has('idempotencyKey') | has('debounce');
 }
 
 /** Undefined unless the run's processor has a current declaration. */
@@ -67,6 +67,7 @@ export function offeredBits(state: FixedState, row: number, task: TaskEntry): nu
   const spec = specs.at(runs.spec.get(row));
   let bits = unsettledBits(spec, task);
   if (task.bits & submitBits && runs.hasTrait(row, Trait.FOLLOWS_TASK)) bits |= openSubmitBits(state, row, task);
+  if (task.bits & startBits) bits |= openStartBits(state, row, task);
   // A limit for each key can't hold for a retry without its key.
   if (bits !== 0 && hasBegun(state, row))
     bits &= isBetweenAttempts(state, row) && !runs.policyOf(row)?.key ? Bit.key : 0;
@@ -139,6 +140,7 @@ export function fixedPolicy(
   const merged = new taskd.RunPolicy(own);
   for (const name of singleNames) if (bits & Bit[name]) Reflect.set(merged, name, declared[name]);
   if (bits & Bit.startWithinMs) merged.startWithinMs = declared.startWithinMs;
+  if (bits & Bit.overlap) merged.overlap = declared.overlap;
   if (bits & Bit.key) merged.key ||= computed.key;
   if (bits & Bit.uses)
     merged.uses = joined(catalogue.uses.max!, ownUsesIn(own.uses, spec), declared.uses, computed.uses);
@@ -153,7 +155,10 @@ export function fixedPolicy(
   const isParallel = own.concurrency > 1 && isOwn(spec, Bit.concurrency, true);
   if (isParallel || (hasParts(merged) && !merged.map)) merged.ordered = false;
   // The function for the key may have returned none.
-  if (merged.key === '' && (merged.ordered || (bits & Bit.key && (needsKey(merged) || needsKey(declared)))))
+  if (
+    merged.key === '' &&
+    (merged.ordered || bits & Bit.overlap || (bits & Bit.key && (needsKey(merged) || needsKey(declared))))
+  )
     merged.key = taskName;
   return merged;
 }

@@ -45,7 +45,7 @@ export interface SubmitFields {
   idempotencyMs: number;
   /** A Debounce, encoded. */
   readonly debounce: Range;
-  followsTask: boolean;
+  followsTask: number;
   /** An OutboxRow, encoded. */
   readonly outboxRow: Range;
   /** -1: absent. */
@@ -110,7 +110,7 @@ export const newSubmitFields = (): SubmitFields => ({
   idempotencyKey: range(),
   idempotencyMs: 0,
   debounce: range(),
-  followsTask: false,
+  followsTask: 0,
   outboxRow: range(),
   argumentsChecksum: -1,
   waitedMs: 0,
@@ -161,7 +161,7 @@ const reader = new FieldReader();
 export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
   into.appId = into.priority = into.timeoutMs = into.idempotencyMs = into.part = into.waitedMs = 0;
   into.runAtMs = into.delayMs = into.parent = into.argumentsChecksum = -1;
-  into.followsTask = false;
+  into.followsTask = 0;
   clear(into.policy);
   clear(into.idempotencyKey);
   clear(into.debounce);
@@ -177,7 +177,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
     if (tag === 0x08) into.appId = reader.number();
     else if (tag === 0x12) reader.range(into.processor);
     else if (tag === 0x1a) reader.range(into.arguments);
-    else if (tag === 0x88) into.followsTask = reader.number() !== 0;
+    else if (tag === 0x88) into.followsTask = reader.number();
     else if (tag === 0x20) into.runAtMs = reader.number();
     else if (tag === 0x28) into.delayMs = reader.number();
     else if (tag === 0x30) into.priority = reader.number();

@@ -33,6 +33,7 @@ import { appLimitHold } from './limits.js';
 import { childrenHold, debounceHold, jobTurnHold, orderHold, partsHold, windDownHold } from './other-runs.js';
 import { attemptHold, timeHold } from './own-waits.js';
 import { earlierKeyHold, preparationHold, unattendedHold } from './preparation-hold.js';
+import { rivalKeyHold } from './rival-key-hold.js';
 import { memoryHold, pauseHold, stepMemoryHold, taskCopyHold, throttleHold } from './stops.js';
 import { leaseWriteHold, noWorkerHold, slotHold } from './worker-holds.js';
 
@@ -63,6 +64,7 @@ export const holds: readonly Hold[] = [
   misfitHold,
   noWorkerHold,
   earlierKeyHold,
+  rivalKeyHold,
   budgetHold,
   tenantHold,
   keyHold,

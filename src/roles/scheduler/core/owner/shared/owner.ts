@@ -53,6 +53,8 @@ export interface Owner {
     hold(row: number): void;
     oldest(): Iterable<number>;
     unfinished(): TaskEntry[];
+    mayHaveRival(task: TaskEntry, dueMs: number): boolean;
+    scanSoon(): void;
     readonly unplaced: ReadonlyMap<number, Unplaced>;
     readonly unattended: { hold(row: number, behind: number): boolean; rows(): Iterable<number>; giveBack(): void };
   };

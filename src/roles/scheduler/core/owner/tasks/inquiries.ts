@@ -7,11 +7,12 @@
  */
 
 import { type Computable, computables } from '../../../../../model/lack-labels.js';
-import { replayRulesDefaults } from '../../../../../model/replay-rules.js';
+import { replayRulesCancels, replayRulesDefaults } from '../../../../../model/replay-rules.js';
 import { Bit } from '../../../../../model/setting-origins.js';
 import type { taskd } from '../../../../../net/wire/generated/messages.js';
 import { computedProblem, keyHolder } from '../../derived/computed-settings.js';
 import { computedBits, lackedBits } from '../../derived/fixed-settings.js';
+import { heirOf } from '../../derived/heirs.js';
 import { freeKeyRefusal, heldKeyRefusal } from '../../derived/key-refusals.js';
 import {
   copiedDefaults,
@@ -34,7 +35,13 @@ const returnedMs = 1_000;
 const refusalsMax = 16;
 const errorLengthMax = 4_096;
 
-type Result = Pick<taskd.RunPrepared.$Properties, Computable | 'computed' | 'error' | 'keyHolder'> & DefaultsFields;
+type Result = Pick<taskd.RunPrepared.$Properties, Computable | 'computed' | 'error' | 'keyHolder' | 'heir'> &
+  DefaultsFields;
+
+function valueProblem(name: Computable, answer: taskd.PreparationAnswer): string {
+  if (name === 'debounce' && answer.debounce === '') return 'debounce.key is missing: return a text';
+  return computedProblem({ [name]: answer[name] });
+}
 
 const namesIn = (bits: number): Computable[] => computables.filter((name) => bits & Bit[name]);
 
@@ -123,7 +130,7 @@ export class Inquiries {
     if (hasDefaults(answer)) inquiry.defaults = copiedDefaults(answer);
     for (const name of refusal === '' ? namesIn(bits) : []) {
       const value = { [name]: answer[name] };
-      const error = failures.find(({ setting }) => setting === name)?.error || computedProblem(value);
+      const error = failures.find(({ setting }) => setting === name)?.error || valueProblem(name, answer);
       if (error !== '') inquiry.failures[name] ??= error.slice(0, errorLengthMax);
       else {
         Object.assign(inquiry.values, value);
@@ -193,8 +200,10 @@ export class Inquiries {
   }
 
   /** A duplicate doesn't execute, so the `error` of another setting doesn't matter for it. */
-  #result({ name, current }: TaskEntry, row: number, { values, computed, defaults }: Inquiry, error = ''): Result {
-    const isKeyed = (lackedBits(this.#state, row) & Bit.idempotencyKey) !== 0;
+  #result(task: TaskEntry, row: number, { values, computed, defaults }: Inquiry, error = ''): Result {
+    const { name, current } = task;
+    const bits = lackedBits(this.#state, row);
+    const isKeyed = (bits & Bit.idempotencyKey) !== 0;
     const idempotencyKey = isKeyed ? (values.idempotencyKey ?? current!.idempotencyKey) : '';
     const holder = keyHolder(this.#state, row, idempotencyKey);
     const { queues, keptFingerprints, shard } = this.#state;
@@ -207,7 +216,8 @@ export class Inquiries {
       if (refusal !== undefined)
         return { ...values, computed, error: withRunIds(shard, refusal.message), idempotencyKey: '', keyHolder: null };
     }
-    return { ...values, ...defaults, computed, error, idempotencyKey, keyHolder: holder ?? null };
+    const heir = error === '' && holder === undefined ? heirOf(this.#state, row, task, bits, values) : undefined;
+    return { ...values, ...defaults, computed, error, idempotencyKey, keyHolder: holder ?? null, heir: heir ?? null };
   }
 
   /** Returns the worker that it has asked. The workers take turns, but one that has failed to answer comes last. */
@@ -256,5 +266,8 @@ const hashOf = ({ info }: Session, { name }: TaskEntry): string => info.tasks?.g
 /** The bits of the settings that the worker can be asked for. */
 function functionsOf({ info }: Session, { name }: TaskEntry): number {
   const bits = computedBits(info.tasks?.get(name)?.declaration);
-  return (info.libraryRules ?? 0) < replayRulesDefaults ? bits & ~Bit.idempotencyKey : bits;
+  const rules = info.libraryRules ?? 0;
+  return (
+    bits & ~(rules < replayRulesDefaults ? Bit.idempotencyKey : 0) & ~(rules < replayRulesCancels ? Bit.debounce : 0)
+  );
 }

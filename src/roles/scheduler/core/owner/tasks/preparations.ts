@@ -15,6 +15,7 @@ import { Bit } from '../../../../../model/setting-origins.js';
 import { MemoryLevel } from '../../../../../model/state-growth.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { computedBits, lackedBits, taskOf } from '../../derived/fixed-settings.js';
+import { rivalryBits } from '../../derived/start-settings.js';
 import type { RunWaiting } from '../../replay/waiting/run-waiting.js';
 import { Flag, Place } from '../../tables/runs/run-table.js';
 import type { ShardState } from '../../tables/shard-state.js';
@@ -32,12 +33,16 @@ const openMax = 1_024;
 const visitsMax = 4_096;
 const scanStepsMax = 128;
 const reviewMs = 1_000;
+/** With these settings, the outcome of a run depends on which runs were prepared before it. */
+const inOrderBits = Bit.ordered | Bit.idempotencyKey | rivalryBits;
 
 /** The runs of one task that lack settings. A run may be listed twice, or lack nothing any more. */
 class Backlog {
   /** By the id of the run, in the order of the list. */
   readonly open = new Map<number, Inquiry>();
   isScanned = false;
+  /** The runs with lower ids were waiting when the scan began. */
+  scanEnd = 0;
   /** True if runs were left out because memory was full. */
   hasSkipped = false;
   /** Set if the task is ordered and has no worker. Only its unattended runs count then. */
@@ -139,6 +144,32 @@ export class Preparations {
   /** Yields the row of the oldest run that is being prepared, for each task. */
   *oldest(): Generator<number> {
     for (const { open } of this.#backlogs.values()) yield this.#state.runs.find(open.keys().next().value ?? -1);
+  }
+
+  /**
+   * True if a run of the task may yet get the key of one that is due at `dueMs`, and was submitted before a worker could take
+   * that one. A task whose workers are away has no such run.
+   */
+  mayHaveRival(task: TaskEntry, dueMs: number): boolean {
+    const { runs } = this.#state;
+    const backlog = this.#backlogs.get(task);
+    if (backlog === undefined && !this.#unscanned.has(task)) return false;
+    if (!backlog?.isScanned) return this.#workersFor(task) !== undefined;
+    const isOpen = (run: number): boolean => {
+      const row = runs.find(run);
+      return row !== 0 && (lackedBits(this.#state, row) & rivalryBits) !== 0;
+    };
+    const oldest = backlog.open.keys().find(isOpen) ?? backlog.next;
+    if (oldest === undefined || (oldest >= backlog.scanEnd && runs.created.get(runs.find(oldest)) > dueMs))
+      return false;
+    return this.#workersFor(task) !== undefined;
+  }
+
+  /** Begins the scans that are waiting in the next round. */
+  scanSoon(): void {
+    if (this.#unscanned.size === 0 || this.#reviewAtMs === 0) return;
+    this.#reviewAtMs = 0;
+    this.#owner.decisions.leaveWork();
   }
 
   /** The tasks that may have runs which lack settings. */
@@ -254,6 +285,7 @@ export class Preparations {
   /** Replay reports the runs from the id `end` on. */
   *#scanning(backlogs: ReadonlyMap<TaskEntry, Backlog>, end: number): Sliced {
     const { runs, queues, tasks } = this.#state;
+    for (const backlog of backlogs.values()) backlog.scanEnd = end;
     const found = new Map(Array.from(backlogs.keys(), (task) => [task, new NumberList()]));
     yield* runs.eachRow((row) => {
       if (!runs.isWaiting(row) || runs.id.get(row) >= end) return;
@@ -301,8 +333,8 @@ export class Preparations {
       const result = round.resultFor(row, inquiry);
       // A deploy may mend the error before the run is due. `hold` then asks again.
       const isPostponed = Boolean(result?.error) && !runs.hasPlace(row, Place.HELD);
-      // The order of these records is the order in which the runs of an ordered key execute, and take an idempotency key.
-      if (result === undefined || isPending) isBehind ||= (task.bits & (Bit.ordered | Bit.idempotencyKey)) !== 0;
+      // The order of these records decides the order of an ordered key, and which of two runs is the duplicate.
+      if (result === undefined || isPending) isBehind ||= (task.bits & inOrderBits) !== 0;
       if (result === undefined || isPending || isBehind || decisions.room === 0) continue;
       const fields = isPostponed ? { isPostponed } : result;
       const message = { ...fields, epoch: ownership.epoch, run, hash: task.newest!, argumentsAt: inquiry.argumentsAt };

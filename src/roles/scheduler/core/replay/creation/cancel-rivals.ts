@@ -1,6 +1,7 @@
 /** Applies `overlap: 'cancel-previous'` to the rivals of a run. See rivals.ts. */
 import { replayRulesBudgets } from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
+import { isLaterRival } from '../../derived/heirs.js';
 import { isCancelled } from '../../derived/rivals.js';
 import { Flag, Trait } from '../../tables/runs/run-table.js';
 import type { Tables } from '../../tables/shard-state.js';
@@ -21,6 +22,26 @@ export function cancelRivals(
   const { app, processor } = queues.of(row);
   const [, ...earlier] = lines.rivals(app, processor, policy.key);
   cancelAll(state, machine, [...earlier, ...state.scheduledRivals.before(row)], runs.id.get(row), appendMs);
+}
+
+/**
+ * Like `cancelRivals`, for a run that has got 'cancel-previous' from the RunPrepared at `offset`. If a later run has
+ * missed it for lack of its key, cancels the run itself instead, and returns false.
+ */
+export function cancelRivalsLate(
+  state: Tables<'runs' | 'queues' | 'lines' | 'scheduledRivals' | 'relations'>,
+  machine: RunMachine,
+  row: number,
+  offset: number,
+  appendMs: number,
+): boolean {
+  const { runs, queues, lines, scheduledRivals } = state;
+  const { app, processor } = queues.of(row);
+  const ahead = [...lines.rivals(app, processor, runs.policyOf(row)!.key, row)];
+  const isReplaced = ahead.some((each) => isLaterRival(state, each, row, Overlap.OVERLAP_CANCEL_PREVIOUS));
+  const earlier = [...ahead, ...scheduledRivals.before(row)].filter((each) => runs.id.get(each) < runs.id.get(row));
+  cancelAll(state, machine, isReplaced ? [row] : earlier, offset, appendMs);
+  return !isReplaced;
 }
 
 /**

@@ -2,7 +2,7 @@ import { digestsIn } from '../../../../../base/digest.js';
 import { ErrorCode } from '../../../../../base/errors.js';
 import { nameLengthMax, runArgumentsBytesMax } from '../../../../../base/limits.js';
 import { inEnglish } from '../../../../../base/reason-sentences.js';
-import { byName, type LabelList, labelValue, mergedLabels } from '../../../../../model/labels.js';
+import { type LabelList, mergedLabels } from '../../../../../model/labels.js';
 import {
   replayRulesBackfills,
   replayRulesCancels,
@@ -18,7 +18,7 @@ import {
   replayRulesTiming,
   replayRulesUndo,
 } from '../../../../../model/replay-rules.js';
-import { Bit } from '../../../../../model/setting-origins.js';
+import { Bit, followsWholeTask } from '../../../../../model/setting-origins.js';
 import { textIn } from '../../../../../net/wire/fields.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { StoredRecord } from '../../../../../storage/batch/record.js';
@@ -62,6 +62,7 @@ import {
   submitProblem,
   tooManyKeys,
 } from '../../tables/submissions/submit-rules.js';
+import { relabel } from '../runs/relabel.js';
 import { inheritDefaults } from '../runs/run-defaults.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { handOver, undoConflict } from '../steps/handover.js';
@@ -103,8 +104,7 @@ export class RunCreator {
    */
   submitted(record: Submission, appendMs: number, problem = '', heldKeys?: readonly string[]): boolean {
     const isRead = readSubmit(record.value ?? noBytes, this.#submit);
-    this.#submit.followsTask = false;
-    return this.#submitted(record, isRead, appendMs, problem, 0, heldKeys);
+    return this.#submitted(record, isRead, appendMs, problem, false, 0, heldKeys);
   }
 
   /** Like `submitted`, for a client's record, which may be a row of an outbox. */
@@ -113,13 +113,13 @@ export class RunCreator {
     const isRead = readSubmit(value, this.#submit);
     const { appId, outboxRow } = this.#submit;
     if (outboxRow.end === 0 || !isRead || this.#state.rules < replayRulesTiming) {
-      return this.#submitted(record, isRead, appendMs, '');
+      return this.#submitted(record, isRead, appendMs, '', true);
     }
     const row = tryDecode(taskd.OutboxRow, value.subarray(outboxRow.start, outboxRow.end));
     const keys = (this.#state.queues.app(appId).outboxKeys ??= new OutboxKeys());
     if (row === undefined || !keys.take(row, record.offset)) return false;
     this.#submit.waitedMs = row.waitedMs;
-    this.#submitted(record, isRead, appendMs, '', row.lateMs);
+    this.#submitted(record, isRead, appendMs, '', true, row.lateMs);
     const { bad, verdicts, rules } = this.#state;
     const verdict = rules < replayRulesDefaults ? undefined : verdicts.get(record.offset);
     const refusal = bad.get(record.offset) ?? verdict;
@@ -133,6 +133,7 @@ export class RunCreator {
     isRead: boolean,
     appendMs: number,
     problem: string,
+    isOfClient: boolean,
     lateMs = 0,
     heldKeys?: readonly string[],
   ): boolean {
@@ -202,7 +203,7 @@ export class RunCreator {
     if (isRead) this.#storeArguments(row, record, isArtifact);
     this.#state.traces.add(record.offset, value, fields.traceparent);
     queues.at(queue).app.submittedTotal++;
-    if (fields.followsTask && debounce === undefined && rules >= replayRulesDefaults)
+    if (isOfClient && fields.followsTask > 0 && debounce === undefined && rules >= replayRulesDefaults)
       runs.setTrait(row, Trait.FOLLOWS_TASK);
     if (hasKeys) {
       // A refused run has its labels too, because an erasure must find its arguments.
@@ -211,6 +212,14 @@ export class RunCreator {
     }
     if (key === '' && awaitsIdempotencyKey(this.#state, row))
       this.#state.keptFingerprints.add(row, fingerprintOf(value, fields));
+    let { delayMs } = fields;
+    const mayTakeStart = fields.followsTask >= followsWholeTask && rules >= replayRulesCancels;
+    if (mayTakeStart && refusal === undefined && debounce === undefined) {
+      const hasTime = fields.runAtMs >= 0 || delayMs >= 0;
+      const ofTask = this.preparer.starter.submitted(row, taskOf(this.#state, row), hasTime);
+      // A row of an outbox has spent some of the delay in its table.
+      if (ofTask > 0) [delayMs, lateMs] = [ofTask - lateMs, Math.max(0, lateMs - ofTask)];
+    }
     const hasPolicy =
       refusal === undefined && (this.preparer.created(row, debounce !== undefined, heldKeys) || hasKeys);
     if (hasPolicy) {
@@ -224,9 +233,9 @@ export class RunCreator {
       runs.due.set(row, appendMs);
     } else if (debounce !== undefined) {
       this.#mention(record.offset, value, appendMs);
-      this.#machine.debouncer.begin(row, scope, debounce, appendMs);
+      this.#machine.debouncer.begin(row, scope, debounce, appendMs, record.offset, appendMs);
     } else if (fields.runAtMs >= 0) this.#waiting.waitUntil(row, fields.runAtMs, appendMs);
-    else this.#waiting.waitFor(row, RunState.SCHEDULED, Math.max(0, fields.delayMs), appendMs);
+    else this.#waiting.waitFor(row, RunState.SCHEDULED, Math.max(0, delayMs), appendMs);
     if (hasPolicy) {
       const dueMs = runs.due.get(row);
       // A row of an outbox may have become due while it waited in its table.
@@ -263,29 +272,15 @@ export class RunCreator {
     const { runs, traces } = this.#state;
     const id = runs.id.get(row);
     if (!this.#addKey(key, id, appendMs)) return tooManyKeys;
-    this.preparer.updated(row, spec, this.#relabel(row, record.value!));
+    const labels = labelledPolicy(record.value!, this.#submit.policy)?.labels;
+    if (labels !== undefined) relabel(this.#state, row, labels);
+    this.preparer.updated(row, spec, labels !== undefined);
     this.#mention(id, record.value!, appendMs);
     traces.ended(id);
     traces.add(id, record.value!, this.#submit.traceparent);
-    this.#machine.debouncer.update(row, record.offset, isArtifact, delayMs, appendMs);
+    const update = { argumentsAt: record.offset, isArtifact, submitMs: appendMs, delayMs };
+    this.#machine.debouncer.update(row, update, record.offset, appendMs);
     return undefined;
-  }
-
-  /** Gives a waiting run the labels of an update. It keeps those that its budgets need, unless the update has them too. Returns false if the update has none. */
-  #relabel(row: number, value: Uint8Array): boolean {
-    const { runs, queues, budgets } = this.#state;
-    const queue = queues.of(row);
-    const needed = budgets.usesOf(row).flatMap(({ name }) => queue.app.budgets.get(name)?.per || []);
-    const kept = needed.length === 0 ? [] : runs.terms.labelsOf(row).filter(({ name }) => needed.includes(name!));
-    const labels = this.#applyLabels(row, value)?.labels;
-    if (labels === undefined) return false;
-    const lacked = kept.filter(({ name }) => labelValue(labels, name!) === undefined);
-    if (lacked.length > 0) runs.terms.setLabels(row, [...labels, ...lacked].sort(byName));
-    const isMoved = kept.some(({ name, value: before }) => (labelValue(labels, name!) ?? before) !== before);
-    if (this.#state.gates.relabelled(row) || !isMoved || queues.values.of(row) === undefined) return true;
-    queue.remove(runs, row);
-    queue.push(runs, row);
-    return true;
   }
 
   /** Makes a RunSubmit a duplicate of its rival `run`. Returns the reason if that is impossible. */
@@ -495,6 +490,7 @@ export class RunCreator {
     // A run that has died before its first lease may still lack its idempotency key.
     runs.setTrait(row, Trait.FOLLOWS_TASK, runs.hasTrait(dead, Trait.FOLLOWS_TASK) && runs.lease.get(dead) < 0);
     this.#state.keptFingerprints.add(row, this.#state.keptFingerprints.of(dead));
+    this.preparer.starter.replayed(row, dead);
     const staysSuperseded = isHalfUndone(this.#state, dead) && this.#state.recencies.conflict(dead) !== undefined;
     if (!staysSuperseded) this.#state.recencies.replayed(dead, row);
     runs.setTrait(row, Trait.PART, runs.hasTrait(dead, Trait.PART));

@@ -29,10 +29,13 @@ import {
   policyBits,
   taskOf,
 } from '../../derived/fixed-settings.js';
+import { heirOf } from '../../derived/heirs.js';
 import { supersededBits } from '../../derived/job-settings.js';
 import { freeKeyRefusal } from '../../derived/key-refusals.js';
+import { startBits } from '../../derived/start-settings.js';
 import { routeOf } from '../../tables/apps/route.js';
 import type { Job } from '../../tables/jobs/job-table.js';
+import { callerConflict } from '../../tables/relations/run-lines.js';
 import { attemptBits, changeSpec, type RunSpec } from '../../tables/runs/retry-policy.js';
 import { Flag, Place, Trait } from '../../tables/runs/run-table.js';
 import type { ShardState } from '../../tables/shard-state.js';
@@ -41,6 +44,7 @@ import { labelUnprepared, setLackLabels } from '../runs/lack-labelling.js';
 import { storeDefaults } from '../runs/run-defaults.js';
 import type { RunMachine } from '../runs/run-machine.js';
 import { cancelSubmittedRivals } from './cancel-rivals.js';
+import { LateStarter } from './late-starter.js';
 
 const { RunState } = taskd;
 /** These concern a parent together with its parts. */
@@ -48,12 +52,14 @@ const wholeBits = partsBits | Bit.ordered | Bit.finishWithinMs;
 
 /** Replay's part in preparations: gives runs their task's fixed settings. See fixed-settings.ts and preparations.ts. */
 export class RunPreparer {
+  readonly starter: LateStarter;
   readonly #state: ShardState;
   readonly #machine: RunMachine;
 
   constructor(state: ShardState, machine: RunMachine) {
     this.#state = state;
     this.#machine = machine;
+    this.starter = new LateStarter(state, machine);
   }
 
   /**
@@ -67,7 +73,7 @@ export class RunPreparer {
     if (task.bits & Bit.startWithinMs && !isDebounced)
       lacked |= openSubmitBits(this.#state, row, task) & Bit.startWithinMs;
     if (lacked === 0) return false;
-    let later = lacked & (computedBits(task.current) | Bit.idempotencyKey);
+    let later = lacked & (computedBits(task.current) | Bit.idempotencyKey | startBits);
     if (later & Bit.key) later |= Bit.ordered;
     if (later !== 0) this.#state.observer?.preparations.add(row);
     let bits = lacked & ~later;
@@ -103,6 +109,9 @@ export class RunPreparer {
       labelUnprepared(this.#state, row);
       return true;
     }
+    const mayHaveHeir = bits & startBits && message.error === '' && message.keyHolder == null;
+    const heir = mayHaveHeir ? heirOf(this.#state, row, task!, bits, message) : undefined;
+    if (heir !== (message.heir ?? undefined)) return false;
     if (bits & Bit.idempotencyKey && !this.#takeKey(row, task!, message, appendMs)) return false;
     if (message.error === '' && message.keyHolder != null) {
       waiting.stopWaiting(row);
@@ -111,6 +120,7 @@ export class RunPreparer {
       this.#machine.ends.endAsDuplicate(row, message.keyHolder, offset, appendMs);
       return true;
     }
+    if (heir !== undefined) return this.#leaveTo(runs.find(heir), row, task!, bits, message, offset, appendMs);
     storeDefaults(this.#state, row, message, offset);
     const endAs = (state: taskd.RunState): true => {
       // An erasure must find the run's arguments.
@@ -128,6 +138,7 @@ export class RunPreparer {
       if (rules >= replayRulesOutcomes) return endAs(RunState.REFUSED);
       policy.ordered = false;
     }
+    if (bits & Bit.overlap && this.#wouldCancelCaller(row, task!, policy)) policy.overlap = 0;
     let lacked = bits & computedBits(task!.current) & ~message.computed;
     if (lacked & Bit.labels && this.#dropUnlabelledUses(row, policy)) lacked |= Bit.uses;
     const isNewRival = scheduledRivals.awaitsKey(row);
@@ -145,8 +156,9 @@ export class RunPreparer {
       if (passed === undefined) lines.joinAt(row, offset);
       recencies.rekeyed(row);
       if (isNewRival) cancelSubmittedRivals(this.#state, this.#machine, row, offset, appendMs);
-      scheduledRivals.joined(row);
     }
+    if (changesLines || bits & Bit.overlap) scheduledRivals.joined(row);
+    const waitsAnew = (bits & startBits) !== 0 && this.starter.begin(row, task!, bits, message, offset, appendMs);
     const dueMs = runs.due.get(row);
     const clock = dueMs > appendMs && runs.waitsSince.get(row) === 0 ? 'wall' : 'log';
     if (bits & Bit.startWithinMs) this.#state.deadlines.begin(row, dueMs, clock);
@@ -157,9 +169,39 @@ export class RunPreparer {
     }
     const isParked = runs.hasFlag(row, Flag.PARKED);
     if (lines.predecessor(row) !== 0) waiting.scheduleNext(waiting.turns.withdraw(row));
-    if (isDue || (isParked && !runs.hasFlag(row, Flag.PARKED))) waiting.due(row);
+    if ((isDue && !waitsAnew) || (isParked && !runs.hasFlag(row, Flag.PARKED))) waiting.due(row);
     if (passed) this.#stepBack(passed);
+    if (bits & startBits) this.starter.replaceEarlier(row, bits, offset, appendMs);
     return true;
+  }
+
+  /** Ends the run as a duplicate of the run in the row `heir`. A debounced heir takes its arguments, defaults and labels. */
+  #leaveTo(
+    heir: number,
+    row: number,
+    task: TaskEntry,
+    bits: number,
+    message: taskd.RunPrepared,
+    offset: number,
+    appendMs: number,
+  ): true {
+    const { runs, specs } = this.#state;
+    if (bits & Bit.debounce && this.starter.update(heir, row, task, offset, appendMs)) {
+      storeDefaults(this.#state, heir, message, offset);
+      const own = runs.terms.labelsOf(row);
+      const labelsBit = bits & Bit.labels & (message.computed | ~computedBits(task.current));
+      if (labelsBit !== 0) this.#give(row, task, labelsBit, message, noPolicy);
+      this.updated(heir, specs.at(runs.spec.get(row)), this.starter.moveLabels(heir, row, own));
+    }
+    changeSpec(this.#state, row, { inherited: specs.at(runs.spec.get(row)).inherited | bits });
+    this.starter.endFor(heir, row, offset, appendMs);
+    return true;
+  }
+
+  /** A child that is a rival of one of its callers goes without its task's `overlap`. */
+  #wouldCancelCaller(row: number, { appId, name }: TaskEntry, { key, overlap }: taskd.RunPolicy): boolean {
+    const heldKeys = this.#state.relations.callers.get(row)?.heldKeys ?? [];
+    return callerConflict({ appId, processor: name, policy: { key, overlap } }, heldKeys) !== '';
   }
 
   /** The run is no longer the first of its ordered key, so it gives up what it has taken on its way to a lease. */
@@ -315,7 +357,7 @@ export class RunPreparer {
     const waivable = spec.waivable | (bits & ~spec.inherited & (Bit.ordered | Bit.uses));
     changeSpec(this.#state, row, { ...origins, waivable, ownLabels, ownUses, passedLabels });
     runs.watches.touch(row);
-    if ((bits & (policyBits | Bit.startWithinMs)) === 0) return;
+    if ((bits & (policyBits | Bit.startWithinMs | Bit.overlap)) === 0) return;
 
     const before = runs.policy.get(row);
     runs.setPolicy(row, runs.policies.internDecoded(policy));

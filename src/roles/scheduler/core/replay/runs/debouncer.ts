@@ -11,6 +11,15 @@ type Cancel = (run: number, offset: number, appendMs: number) => void;
 
 type State = Tables<'runs' | 'queues' | 'arguments' | 'debounces' | 'gates' | 'finishDeadlines' | 'rules' | 'observer'>;
 
+/** A submission that replaces the arguments of an open run. */
+interface Update {
+  readonly argumentsAt: number;
+  readonly isArtifact: boolean;
+  /** The append time of the submission. */
+  readonly submitMs: number;
+  readonly delayMs: number;
+}
+
 /** Sets the waits of debounced runs, and applies their updates. See debounces.ts. */
 export class Debouncer {
   readonly #state: State;
@@ -25,26 +34,34 @@ export class Debouncer {
     this.#cancel = cancel;
   }
 
-  /** Gives a new run its key, and begins its wait. */
-  begin(row: number, scope: string, { delayMs, maxDelayMs }: taskd.Debounce, appendMs: number): void {
-    this.#state.debounces.add(row, { scope, sinceMs: appendMs, leftMs: maxDelayMs ?? Number.POSITIVE_INFINITY });
+  /** Gives a run its key by the record at `offset`, and begins its wait. That counts from `submitMs`. */
+  begin(
+    row: number,
+    scope: string,
+    debounce: taskd.Debounce,
+    submitMs: number,
+    offset: number,
+    appendMs: number,
+  ): void {
+    const { delayMs, maxDelayMs } = debounce;
+    this.#state.debounces.add(row, { scope, sinceMs: submitMs, leftMs: maxDelayMs ?? Number.POSITIVE_INFINITY });
     if (this.#state.debounces.predecessor(row) === 0) this.#children.cancelStrays(row, appendMs);
-    this.#waiting.waitFor(row, RunState.SCHEDULED, delayMs, appendMs);
-    this.replaceOutdated(row, this.#state.runs.id.get(row), appendMs);
+    this.#waiting.waitSince(row, submitMs, delayMs, appendMs);
+    this.replaceOutdated(row, offset, appendMs);
   }
 
-  /** Gives an open run the arguments of the RunSubmit at `offset`, and begins its wait again. */
-  update(row: number, offset: number, isArtifact: boolean, delayMs: number, appendMs: number): void {
+  /** Gives an open run the arguments of an update by the record at `offset`, and begins its wait again. */
+  update(row: number, { argumentsAt, isArtifact, submitMs, delayMs }: Update, offset: number, appendMs: number): void {
     const { runs, queues, gates, debounces, arguments: cache } = this.#state;
     // The cache can hold only the arguments of the record that created a run: see `RunTable.argumentsAt`.
     if (runs.arguments.get(row) > 0) cache.release(runs.arguments.get(row));
-    runs.setArgumentsAt(row, offset);
+    runs.setArgumentsAt(row, argumentsAt);
     debounces.updates.add(offset, runs.id.get(row));
     const debounced = debounces.of(row)!;
     // The time between the submissions is added up, so that a clock that is set back doesn't prolong the maximum.
-    debounced.leftMs = Math.max(0, debounced.leftMs - Math.max(0, appendMs - debounced.sinceMs));
-    debounced.sinceMs = appendMs;
-    const waitMs = Math.min(delayMs, debounced.leftMs);
+    debounced.leftMs = Math.max(0, debounced.leftMs - Math.max(0, submitMs - debounced.sinceMs));
+    debounced.sinceMs = submitMs;
+    const waitMs = Math.max(0, Math.min(delayMs, debounced.leftMs) - Math.max(0, appendMs - submitMs));
     this.#state.finishDeadlines.begin(row, appendMs + waitMs, 'log');
     const queue = queues.of(row);
     const changesQueue = isArtifact && !queue.needsArtifacts;
@@ -60,6 +77,21 @@ export class Debouncer {
     }
     this.#wait(row, waitMs, appendMs);
     this.replaceOutdated(row, offset, appendMs);
+  }
+
+  /** Makes an open run due by `untilMs`, the limit of a submission that came before the run's last one. */
+  limit(row: number, untilMs: number, appendMs: number): void {
+    const { runs, debounces, finishDeadlines } = this.#state;
+    const debounced = debounces.of(row)!;
+    debounced.leftMs = Math.min(debounced.leftMs, Math.max(0, untilMs - debounced.sinceMs));
+    const dueMs = Math.max(untilMs, appendMs);
+    if (dueMs >= runs.due.get(row)) return;
+    finishDeadlines.begin(row, dueMs, 'log');
+    if (runs.state.get(row) === RunState.READY) runs.due.set(row, dueMs);
+    else {
+      this.#waiting.stopWaiting(row);
+      this.#waiting.waitFor(row, RunState.SCHEDULED, dueMs - appendMs, appendMs);
+    }
   }
 
   /** Call this when the record at `offset` has submitted or updated the run, or has made it wait for a retry. */

@@ -110,6 +110,13 @@ export class RunWaiting {
     observer?.runTimers.set(row);
   }
 
+  /** Makes a SCHEDULED run wait for what is left of `waitMs`, which began at the append time `sinceMs`. */
+  waitSince(row: number, sinceMs: number, waitMs: number, appendMs: number): void {
+    const leftMs = waitMs - Math.max(0, appendMs - sinceMs);
+    if (leftMs > 0) this.waitFor(row, RunState.SCHEDULED, leftMs, appendMs);
+    else this.startSoon(row, appendMs + leftMs);
+  }
+
   #makeReady(row: number): void {
     const { runs, queues, gates, tasks } = this.#state;
     const how = keepDue(this.#state, row);

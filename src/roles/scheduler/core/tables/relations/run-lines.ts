@@ -250,10 +250,13 @@ export class RunLines {
       for (const row of rows) yield this.#state.runs.hasPlace(row, Place.HELD) ? row : 0;
   }
 
-  /** Yields the rows of the unfinished runs that a submission with `overlap` concerns, newest first. */
-  *rivals(app: App, processor: string, key: string): Generator<number, undefined> {
+  /**
+   * Yields the rows of the unfinished runs that a submission with `overlap` concerns, newest first. If the row `before`
+   * is one of them, begins after it.
+   */
+  *rivals(app: App, processor: string, key: string, before = 0): Generator<number, undefined> {
     atOnce(this.listRivals(app, Number.POSITIVE_INFINITY));
-    const last = this.#rivals.last(scopeOf(app.id, processor, key));
+    const last = before === 0 ? this.#rivals.last(scopeOf(app.id, processor, key)) : this.#rivals.previous(before);
     for (let row = last; row !== 0; row = this.#rivals.previous(row)) yield row;
   }
 

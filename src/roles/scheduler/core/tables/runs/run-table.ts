@@ -62,6 +62,10 @@ export const Trait = {
   FOLLOWS_TASK: 1_024,
   /** The run is cancelled if its lease comes back unstarted. See `RunCancel.only_unstarted`. */
   WITHDRAWN: 2_048,
+  /** The run may still take its task's `delayMs` or `debounce`. See start-settings.ts. */
+  TAKES_TIME: 4_096,
+  /** The same for `overlap`. */
+  TAKES_OVERLAP: 8_192,
 } as const;
 
 /** Where a run waits. This isn't recorded in the log, so it may differ between processes. */

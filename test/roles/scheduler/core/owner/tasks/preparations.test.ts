@@ -356,7 +356,7 @@ t.test('a run that only a release without labels accepts goes without the budget
 t.test('only a library that can compute an idempotency key is asked for it', (t) => {
   const shard = DeclaredShard.owned();
   const keyed = { computed: ['idempotencyKey'], idempotencyMs: 60_000 };
-  const twice = () => [1, 2].map(() => shard.submit('x', { followsTask: true }));
+  const twice = () => [1, 2].map(() => shard.submit('x', { followsTask: 1 }));
   shard.start(keyed, { libraryRules: replayRulesCentre });
   t.same([twice()], shard.rounds());
   const able = shard.start(keyed, { libraryRules: replayRulesDefaults });

@@ -12,6 +12,7 @@ const writers = {
   'detached-leases.ts': 'DETACHED',
   'gates.ts': 'AT_GATE PERMIT RESTING',
   'job-turns.ts': 'CONCURRENT OCCUPIES PARKED',
+  'late-starter.ts': 'TAKES_OVERLAP TAKES_TIME',
   'part-group.ts': 'PARENT',
   'ready-queue.ts': 'ASIDE BEHIND_KEY BEHIND_VALUE TAKEN',
   'cancel-rivals.ts': 'OVERLAPPED',
