@@ -117,7 +117,8 @@ def test_falsy_values_arrive(value: Any) -> None:
     server = execute(work, {"arguments": value})
     assert server.report == {"result": value}
     assert server.bodies("output")[0]["values"] == [{"value": value}]
-    assert server.bodies("calls")[0]["run"] == {"processor": "ship", "arguments": value, "priority": 0}
+    child = {"processor": "ship", "arguments": value, "priority": 0, "switchedOff": ["overlap"]}
+    assert server.bodies("calls")[0]["run"] == child
 
 
 def test_the_key_of_a_step_comes_from_its_run_and_name_unless_it_is_stored() -> None:

@@ -124,7 +124,7 @@ def test_zeros_nulls_and_fractions_arrive(net: Network) -> None:
         (calling("submit", "a", "p", uses=MappingProxyType({"a_b": 0})), {**run, "uses": {"a_b": 0}}),
         (
             calling("signal", KEY, "s", submit={"processor": "p", "idempotency_key": None, "overlap": None}),
-            {"name": "s", "value": None, "submit": run},
+            {"name": "s", "value": None, "submit": {**run, "switchedOff": ["overlap"]}},
         ),
     ):
         net.ask(call)
