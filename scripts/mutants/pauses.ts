@@ -33,11 +33,5 @@ export const pauseMutants: MutantList = {
         [`${core}/replay/apps/app-machine.js`, 'Pauses.restored(state)', 'Pauses.restored({ ...state, paused: null })'],
       ],
     },
-    {
-      name: 'a resume of the app ends the pauses of its processors',
-      edits: [
-        [`${core}/replay/apps/app-machine.js`, 'processor === wholeApp || name === processor', 'name === processor'],
-      ],
-    },
   ],
 };

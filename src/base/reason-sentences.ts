@@ -191,7 +191,7 @@ const ofRunsAndJobs = {
   inDeadlock: 'it is in a deadlock',
   cannotFire: "it can't fire",
   failingSince: 'at least {percent}% of its attempts fail, since {time}',
-  pausedSince: 'paused since {time}; "taskctl apps resume" ends the pause',
+  pausedSince: 'paused since {time}; "taskctl apps resume" ends the pause, with --processor that of a task',
   runningSince: 'running since {time}, limit {limit}',
   fireSkipped: 'no run for {time}',
   readySince: '{runs}, the oldest since {time}',

@@ -1,10 +1,10 @@
 import { checkInteger } from '../base/option-values.js';
 
-/** Keeps a call that replaces a budget, a calendar, or an app's limits or retention from overwriting another change. */
+/** Keeps a call that replaces, restores or removes something from undoing a change that you haven't seen. */
 export interface VersionCheck {
   /**
    * The `version` that you have read. If the stored one differs, nothing changes, and the call rejects with CONFLICT.
-   * 0: nothing must be stored yet. Default: replace any version.
+   * 0: nothing must be stored yet. Default: any version.
    */
   readonly expectedVersion?: number | undefined;
 }

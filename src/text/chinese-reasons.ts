@@ -167,7 +167,7 @@ export const chineseReasons: Readonly<Record<ShownReasonCode, string>> = {
   inDeadlock: '陷入死锁',
   cannotFire: '无法触发',
   failingSince: '自 {time} 起，至少 {percent}% 的尝试失败',
-  pausedSince: '自 {time} 起暂停；可用“taskctl apps resume”恢复',
+  pausedSince: '自 {time} 起暂停；可用“taskctl apps resume”恢复，恢复单个任务定义需加 --processor',
   runningSince: '自 {time} 起一直在运行，上限 {limit}',
   fireSkipped: '{time} 的触发没有产生运行',
   readySince: '{runs}，最早的自 {time} 起',

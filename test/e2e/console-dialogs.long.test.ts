@@ -224,7 +224,7 @@ once('Revoke', () => inDialog('tokens', button('Revoke', row('robot'))), 'Revoke
 
 t.test('a refusal stands in its dialog, and is gone on the next page', async (t) => {
   await client.jobs.put(app, 'gone', { processor: 'quick' });
-  await page.route('**/jobs/gone', async (route) => {
+  await page.route(/\/jobs\/gone(\?|$)/, async (route) => {
     if (route.request().method() === 'GET') return route.fallback();
     await client.jobs.remove(app, 'gone');
     return route.continue();

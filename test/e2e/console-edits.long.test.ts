@@ -112,7 +112,7 @@ t.test('the form of a job that is declared in code says what a deploy does, and 
   };
   for (const [app, jobSet, note, cronAfterwards] of [
     ['in-set', 'web', 'The next deploy undoes your changes', '0 3 1 1 *'],
-    ['of-task', undefined, 'the next deploy no longer updates', '0 2 1 1 *'],
+    ['of-task', undefined, 'override the code, also after a deploy', '0 2 1 1 *'],
   ] as const) {
     await deploy(app, '0 1 1 1 *', jobSet);
     await visit(`${app}/edit/daily`);

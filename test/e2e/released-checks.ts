@@ -62,7 +62,7 @@ async function waitsEnd(t: Test, client: TaskdClient, servers: string, app: stri
   await worker.start();
   try {
     await client.runs.signal(idOf('approve'), 'approved', 'yes');
-    await client.apps.resume(app);
+    await client.apps.resume(app, { processor: 'held' });
     const ends = await Promise.all(
       ['approve', 'nap', 'echo', 'held', 'expiring'].map((name) => client.runs.result(idOf(name))),
     );

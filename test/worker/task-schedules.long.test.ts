@@ -118,6 +118,63 @@ t.test('a job that a person has stored or changed stays, and is a problem while 
   }),
 );
 
+t.test('an edit overrides only its settings, through deploys and an outage, and the job goes with its schedule', (t) =>
+  onStage(async (stage) => {
+    const { jobs } = stage.client;
+    const first = { arguments: 1, timeoutMs: 5_000, priority: 1, concurrency: 2, description: 'first' };
+    let worker = await start(stage, [daily('j', first)]);
+    const deploy = async (next: DeclaredTask): Promise<void> => {
+      const old = worker;
+      worker = await start(stage, [next]);
+      await drain(stage, old);
+    };
+    const edited = await jobs.update(app, 'j', { timeoutMs: 60_000, priority: 0, zone: 'Asia/Tokyo' });
+    await stage.elapse(100);
+    t.has(await jobs.get(app, 'j'), { isDeclared: true, version: edited.version });
+    await stage.outage(1_000);
+    await stage.elapse(2 * absenceMs);
+    const second = { arguments: 2, timeoutMs: 7_000, priority: 2, concurrency: 3, description: 'second' };
+    await deploy(daily('j', { ...second, cron: four, retry: { attemptsMax: 3, delaysMs: [5] }, overlap: 'allow' }));
+    const job = await jobs.get(app, 'j');
+    t.has(job, {
+      timeoutMs: 60_000,
+      priority: 0,
+      zone: 'Asia/Tokyo',
+      cron: four,
+      concurrency: 3,
+      description: 'second',
+    });
+    t.has(job, { attemptsMax: 3, delaysMs: [5], overlap: 'allow' });
+    t.equal(Buffer.from(job.arguments).toString(), '2');
+
+    await jobs.update(app, 'j', { timeoutMs: null, zone: null, cron: nine });
+    await deploy(named('j', { everyMs: 60_000, zone: 'Europe/Berlin', timeoutMs: 8_000 }));
+    const reset = await jobs.get(app, 'j');
+    t.has(reset, { timeoutMs: 8_000, zone: 'Europe/Berlin', cron: nine });
+    t.equal(reset.everyMs, undefined, 'an edited schedule replaces one of another kind');
+    await deploy(named('j'));
+    t.same([await cronsIn(stage), await problemsIn(stage)], [[], []]);
+  }),
+);
+
+t.test('a restore and a removal leave a version that the caller has not seen', (t) =>
+  onStage(async (stage) => {
+    const { jobs, bulk } = stage.client;
+    await start(stage, [daily('j')]);
+    const first = await jobs.get(app, 'j');
+    const seen = { expectedVersion: (await jobs.update(app, 'j', { cron: four })).version };
+    const selection = await bulk.jobs(app, 'remove');
+    const { version } = await jobs.update(app, 'j', { priority: 3 });
+    await t.rejects(jobs.restore(app, 'j', first.version, seen), { code: ErrorCode.CONFLICT });
+    await t.rejects(jobs.remove(app, 'j', seen), { code: ErrorCode.CONFLICT });
+    t.has(await selection.apply(), { done: 0, skipped: 1 });
+    t.has(await jobs.get(app, 'j'), { version });
+    await jobs.restore(app, 'j', first.version, { expectedVersion: version });
+    await start(stage, [daily('j', { cron: '0 5 * * *', priority: 1 })]);
+    t.has(await jobs.get(app, 'j'), { cron: '0 5 * * *', priority: 1 });
+  }),
+);
+
 t.test('a program adds a jobSet, drops it, and gives the job back to its task, and each time fires once', (t) =>
   onStage(async (stage) => {
     const { jobs } = stage.client;

@@ -158,7 +158,7 @@ export function Overview(): VNode {
               nameOf={({ name }) => name}
               empty={loaded === all ? 'noApps' : 'noAppsFound'}
               buttons={({ name, stats }) => (
-                <PauseButton app={name} isPaused={stats.paused !== undefined} onDone={loaded.reload} />
+                <PauseButton app={name} isPaused={stats.paused?.app === true} onDone={loaded.reload} />
               )}
               columns={[
                 {

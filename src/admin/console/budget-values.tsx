@@ -54,7 +54,7 @@ export function BudgetValues({ app, of: { name, per }, waiting, onClose }: Budge
     name: 'removeOwnLimits',
     question: 'removeOwnLimitsSure',
     applies: ({ own }) => own !== undefined,
-    perform: (value, send) => send('DELETE', pathOf(parts, { for: value.for })),
+    perform: (value, send) => send('DELETE', pathOf(parts, { for: value.for, expectedVersion: String(value.version) })),
   };
   const buttons = (value: Budget): VNode => (
     <>

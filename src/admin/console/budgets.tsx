@@ -32,7 +32,7 @@ export function Budgets({ app }: { app: string }): VNode {
     name: 'remove',
     question: 'removeBudgetSure',
     applies: () => true,
-    perform: ({ name }, send) => send('DELETE', budgetPath(app, name)),
+    perform: ({ name, version }, send) => send('DELETE', `${budgetPath(app, name)}?expectedVersion=${version}`),
   };
   const buttons = (budget: Budget): VNode => (
     <>

@@ -29,12 +29,19 @@ export function Calendars({ app }: { app: string }): VNode {
   const [edited, setEdited] = useState<Edited>();
   const path = pathOf(['apps', app, 'calendars']);
   const loaded = useLoaded(path, refreshMs, async (signal) => (await get<CalendarList>(path, signal)).calendars);
+  // The list has only names, so the version is that of the moment at which the question is asked.
+  const versions = new Map<string, string>();
   const remove: Action<string> = {
     name: 'remove',
     question: 'removeCalendarSure',
     applies: () => true,
     isAllowed: () => may('manage', app),
-    perform: (name, send) => send('DELETE', calendarPath(app, name)),
+    async notesOn([name]) {
+      versions.set(name!, String((await get<JobCalendar>(calendarPath(app, name!))).version));
+      return [];
+    },
+    perform: (name, send) =>
+      send('DELETE', pathOf(['apps', app, 'calendars', name], { expectedVersion: versions.get(name) })),
   };
   const edit = (name: string): Promise<void> =>
     attempt(async () => setEdited({ name, stored: await get<JobCalendar>(calendarPath(app, name)) }));

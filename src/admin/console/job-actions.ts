@@ -34,5 +34,5 @@ export const removeJob: Action<Job> = {
   question: 'removeSure',
   notesOn: removalNotes,
   applies: () => true,
-  perform: (job, send) => send('DELETE', jobPath(job)),
+  perform: (job, send) => send('DELETE', `${jobPath(job)}?expectedVersion=${job.version}`),
 };

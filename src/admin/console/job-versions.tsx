@@ -54,12 +54,7 @@ export function JobVersions({ app, name, job, onRestored }: VersionsProps): VNod
                 <span class="quiet">{text('currentVersion')}</span>
               ) : (
                 may('manage', app) && (
-                  <ActionButton
-                    action={{ ...restore, notesOn: () => [editNote(job)] }}
-                    row={entry}
-                    name={String(versionOf(entry))}
-                    onDone={reload}
-                  />
+                  <ActionButton action={restoring(job)} row={entry} name={String(versionOf(entry))} onDone={reload} />
                 )
               )
             }
@@ -94,10 +89,15 @@ function currentIn(entries: readonly AuditRow[]): AuditRow | undefined {
   return latest?.action === 'job.delete' || latest?.action === 'job.erase' ? undefined : latest;
 }
 
-const restore: Action<AuditRow> = {
+/** The request fails if the job is no longer `shown`. */
+const restoring = (shown: Job | undefined): Action<AuditRow> => ({
   name: 'restoreVersion',
   question: 'restoreSure',
   applies: (entry) => !isPause(entry) && !entry.valuesDropped,
+  notesOn: () => [editNote(shown)],
   perform: (entry, send) =>
-    send('POST', pathOf(['apps', entry.app!, 'jobs', entry.name!, 'restore']), { version: versionOf(entry) }),
-};
+    send('POST', pathOf(['apps', entry.app!, 'jobs', entry.name!, 'restore']), {
+      version: versionOf(entry),
+      expectedVersion: shown?.version ?? 0,
+    }),
+});

@@ -1,4 +1,4 @@
-/** The fields by which a request that replaces a budget, a calendar, limits or a retention detects concurrent changes. */
+/** The fields by which a request that replaces or deletes something detects concurrent changes. */
 import { z } from 'zod';
 
 export const expectedVersion: z.ZodOptional<z.ZodNullable<z.ZodInt>> = z
@@ -13,3 +13,12 @@ export const version: z.ZodOptional<z.ZodInt> = z
   .describe(
     'Only counts in an answer. Pass it as "expectedVersion" to detect concurrent changes. 0 if nothing is stored',
   );
+
+/** For the query of a DELETE. */
+export const versionQuery: { readonly expectedVersion: z.ZodOptional<z.ZodCoercedNumber> } = {
+  expectedVersion: z.coerce
+    .number()
+    .int()
+    .optional()
+    .describe('The request fails with 409 if a different version is stored'),
+};

@@ -248,7 +248,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Ends the pause of the app and those of its processors, but not those of its workers. With `processor`, ends only that
+   * Ends the pause of the app. Its processors and workers keep their own pauses. With `processor`, ends only that
    * one's pause, and rejects with CONFLICT while the whole app is paused. Does nothing if there is no such pause.
    */
   resume(appName: string, options: PauseOptions<keyof T & string> = {}): Promise<PauseResult> {

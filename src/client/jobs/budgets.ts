@@ -4,6 +4,7 @@ import { checkOptions, shown } from '../../base/options.js';
 import { appFields, type Schedulers } from '../../link/schedulers.js';
 import { ownValuesPageMax } from '../../model/budget-rules.js';
 import { type BudgetOptions, checkedBudgetPut, checkedFor } from '../../model/budgets.js';
+import { type VersionCheck, versionFields } from '../../model/expected-version.js';
 import type { Budget } from '../../model/generated/answers/budgets.js';
 import { checkName } from '../../model/job-definition.js';
 import { limitsIn } from '../../model/policy.js';
@@ -114,11 +115,16 @@ export class Budgets {
    * With `for`, deletes only the own limits of that value, so that the budget's limits hold for it again. Its runs don't
    * prevent that. Rejects with NOT_FOUND if the value has no limits of its own.
    */
-  async remove(appName: string, name: string, options: BudgetValueOptions = {}): Promise<void> {
+  async remove(appName: string, name: string, options: BudgetValueOptions & VersionCheck = {}): Promise<void> {
     checkName(name, 'the budget');
-    checkOptions(options, 'budgets.remove', { for: true });
+    checkOptions(options, 'budgets.remove', { for: true, expectedVersion: true });
     const value = checkedFor(options);
-    await this.#change(appName, { name, remove: true, ...(value !== undefined && { value }) });
+    await this.#change(appName, {
+      name,
+      remove: true,
+      ...versionFields(options),
+      ...(value !== undefined && { value }),
+    });
   }
 
   async #ask(appName: string, budget: string, ofValues?: Query): Promise<Budget[]> {

@@ -164,7 +164,7 @@ export class Bulk {
     this.#dead = dead;
   }
 
-  /** Selects jobs for an action. `pause` selects only jobs that are not paused, and `resume` only paused jobs. */
+  /** Selects jobs for an action. `pause` selects only jobs that are not paused, and `resume` only paused jobs. `remove` skips a job that has changed since. */
   async jobs(app: string, action: JobAction, filter: JobSelector = {}): Promise<Selection> {
     checkAction(action, jobActions);
     checkFilter(filter, jobSelectorNames);
@@ -177,9 +177,11 @@ export class Bulk {
     const jobs = (await needing('manage', this.#jobs.search({ ...search, app }))).filter(
       (job) => matchesPattern(job.name, name) && (action === 'remove' || job.paused === (action === 'resume')),
     );
-    return this.#oneByOne(
-      jobs.map((job) => job.name),
-      (each) => this.#jobs[action](app, each),
+    const versions = new Map(jobs.map((job) => [job.name, job.version]));
+    return this.#oneByOne([...versions.keys()], (each) =>
+      action === 'remove'
+        ? this.#jobs.remove(app, each, { expectedVersion: versions.get(each) })
+        : this.#jobs[action](app, each),
     );
   }
 

@@ -76,10 +76,11 @@ export class Calendars {
     return { ...calendarDaysIn(calendar), version: calendar.version ?? 0 };
   }
 
-  /** Deletes a calendar. Rejects with CONFLICT if a job uses it, and with NOT_FOUND if it doesn't exist. */
-  async remove(appName: string, name: string): Promise<void> {
+  /** Deletes a calendar. Rejects with CONFLICT if a job uses it or its version is unexpected, and with NOT_FOUND if it doesn't exist. */
+  async remove(appName: string, name: string, options: VersionCheck = {}): Promise<void> {
     checkName(name, 'the calendar');
-    await this.#change(appName, { calendar: { name }, remove: true });
+    checkOptions(options, 'calendars.remove', { expectedVersion: true });
+    await this.#change(appName, { calendar: { name }, remove: true, ...versionFields(options) });
   }
 
   #ask(appName: string, calendar = ''): Promise<taskd.AppSettingsResponse> {

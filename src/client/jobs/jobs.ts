@@ -15,6 +15,7 @@ import {
   type TaskReferences,
   withTaskNames,
 } from '../../model/declared-task.js';
+import { type VersionCheck, versionFields } from '../../model/expected-version.js';
 import { type Job, jobOf } from '../../model/job.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from '../../model/job-definition.js';
 import { batchJobsMax } from '../../model/job-set.js';
@@ -279,6 +280,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * Changes the given settings and keeps all others, even if other clients change the job at the same time. Rejects
    * with NOT_FOUND if there is no such job, and with CONFLICT if the job is not at `expectedVersion`. The errors of
    * `put` apply too.
+   *
+   * In the job of a task, the changed settings override the task's. All others keep following it.
    */
   update<A>(appName: string, name: string, change: TaskJobChange<A>): Promise<Job>;
   update<P extends ProcessorName<T>>(
@@ -332,12 +335,13 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * Gives the job the settings of an earlier version, which `audit.list` shows. The result is a new version. A paused
    * job stays paused, and a running one keeps running. A deleted job comes back as it was, without its runs.
    *
-   * Rejects with NOT_FOUND if the audit trail doesn't have the version. Rejects with CONFLICT if another client changes
-   * the job at the same time, or if the version had other arguments than the job, of more than 16 KiB. The errors of
-   * `put` apply too.
+   * Rejects with NOT_FOUND if the audit trail doesn't have the version. Rejects with CONFLICT if the job is not at
+   * `expectedVersion`, which is 0 for a deleted job, or if the version had other arguments than the job, of more than
+   * 16 KiB. The errors of `put` apply too.
    */
-  async restore(appName: string, name: string, version: number): Promise<Job> {
+  async restore(appName: string, name: string, version: number, options: VersionCheck = {}): Promise<Job> {
     checkName(name, 'the job');
+    const check = versionFields(checkOptions(options, 'jobs.restore', { expectedVersion: true }));
     checkInteger(version ?? null, 'version', 1, Number.MAX_SAFE_INTEGER);
     return this.#schedulers.changeApp(appName, { verb: 'manage' }, async (app, deadline) => {
       const current = await unlessNotFound(this.#find(appName, name, deadline));
@@ -350,7 +354,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
         const cause = `the arguments of version ${version} were in the artifact ${record.argumentsArtifact}, which is gone`;
         throw new TaskdError(ErrorCode.NOT_FOUND, `${cause}: put the job with its arguments again`);
       }
-      return this.#put(app, name, record, deadline);
+      return this.#put(app, name, { ...record, ...check }, deadline);
     });
   }
 
@@ -589,10 +593,11 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Deletes the job. Its waiting runs are cancelled; running ones continue, also those that wait between two
-   * steps. Rejects with NOT_FOUND if there is no such job.
+   * steps. Rejects with NOT_FOUND if there is no such job, and with CONFLICT if it is not at `expectedVersion`.
    */
-  async remove(appName: string, name: string): Promise<void> {
-    const stored = await this.#change(appName, name, taskd.RecordType.JOB_DELETE, taskd.JobDelete);
+  async remove(appName: string, name: string, options: VersionCheck = {}): Promise<void> {
+    const check = versionFields(checkOptions(options, 'jobs.remove', { expectedVersion: true }));
+    const stored = await this.#change(appName, name, taskd.RecordType.JOB_DELETE, taskd.JobDelete, undefined, check);
     await unlessNotFound(this.#decided(name, stored));
   }
 
@@ -603,11 +608,12 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     type: taskd.RecordType,
     codec: typeof taskd.JobPause | typeof taskd.JobResume | typeof taskd.JobDelete,
     deadline: Deadline = this.#schedulers.changeDeadline(),
+    check: { readonly expectedVersion?: number } = {},
   ): Promise<StoredChange> {
     checkName(name, 'the job');
     return this.#schedulers.changeApp(appName, { verb: 'manage', deadline }, async (app) => {
       await this.#find(appName, name, deadline);
-      const value = codec.encode({ appId: app.appId, name }).finish();
+      const value = codec.encode({ appId: app.appId, name, ...check }).finish();
       return { app, deadline, ...(await this.#log.append(app, type, value, deadline)) };
     });
   }

@@ -73,7 +73,7 @@ export const job: Answer = {
     timeoutMs: { kind: 'duration', unset: 'empty', help: 'The time limit for one attempt', inLibrary: '0 if there is none.' },
     priority: { kind: 'count', help: "The priority of the job's runs, from 0 to 9. Higher priorities start first" },
     isDeclared: { kind: 'flag', unset: 'absent',
-      help: 'Set while the job follows the schedule that its task declares. Any other change than a pause ends that' },
+      help: 'Set while the job follows the schedule that its task declares. An update overrides only its own settings, but a put ends that' },
     paused: { kind: 'boolean', help: "A paused job doesn't fire", inLibrary: 'True from `jobs.pause` until `jobs.resume`.' },
     pausedBy: { kind: 'text', unset: 'absent',
       help: "What the job's runs wait for while its app, its processor or all workers that could take them are paused" },

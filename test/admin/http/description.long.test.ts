@@ -245,7 +245,7 @@ t.test('policies are answered as described', async (t) => {
   const paused = { app: false, processors: ['nobody'] };
   t.match((await call('pauseApp', { app }, { processor: 'nobody' })).body, { paused, warning: /check/ });
   t.match((await call('getApp', { app })).body, { paused });
-  t.strictSame((await call('resumeApp', { app }, {})).body, {});
+  t.strictSame((await call('resumeApp', { app }, { processor: 'nobody' })).body, {});
   const executor = { workerId: 'http://10.0.0.1:9999/' };
   t.match((await call('pauseWorker', { app }, executor)).body, { warning: /is connected/ });
   t.match((await call('getApp', { app })).body, { pausedWorkers: [executor] });

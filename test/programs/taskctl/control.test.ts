@@ -96,7 +96,7 @@ t.test('each command calls the client with the values of its flags', async (t) =
       ['jobs', 'rm', 'mail', 'digest'],
       [
         ['jobs.search', { app: 'mail', isLinked: true }],
-        ['jobs.remove', 'mail', 'digest'],
+        ['jobs.remove', 'mail', 'digest', { expectedVersion: undefined }],
       ],
     ],
     [['runs', 'submit', 'mail', 'send'], [['runs.submit', 'mail', { processor: 'send', byHand: true }]]],
@@ -120,9 +120,9 @@ t.test('each command calls the client with the values of its flags', async (t) =
     ],
     [['runs', 'chart', '--app', 'mail', '--period', '1h'], [['runs.chart', { app: 'mail', periodMs: 3_600_000 }]]],
     [['runs', 'get', '3:17'], [['runs.get', '3:17']]],
-    [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17', { force: undefined }]]],
-    [['runs', 'cancel', '3:17', '--force'], [['runs.cancel', '3:17', { force: true }]]],
-    [['runs', 'cancel', '3:17', '--no-force'], [['runs.cancel', '3:17', { force: false }]]],
+    [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17', { force: undefined, freeKey: undefined }]]],
+    [['runs', 'cancel', '3:17', '--force'], [['runs.cancel', '3:17', { force: true, freeKey: undefined }]]],
+    [['runs', 'cancel', '3:17', '--no-force'], [['runs.cancel', '3:17', { force: false, freeKey: undefined }]]],
     [['dlq', 'ls', 'mail'], [['dead.list', 'mail', 50]]],
     [['dlq', 'failures', 'mail', '--job=digest'], [['dead.failures', { app: 'mail', job: 'digest' }]]],
     [

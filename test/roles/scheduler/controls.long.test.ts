@@ -73,7 +73,7 @@ for (const [name, prelude] of Object.entries(preludes)) {
       t.ok(now() - beganMs < 400, 'the pause does not wait for the flow');
       await elapse(5_000);
       t.same(written, ['other']);
-      await client.apps.resume('a');
+      await client.apps.resume('a', { processor: 'flow' });
       t.match(await client.runs.result(id), { state: 'SUCCEEDED', attempt: 1 });
       t.same(written, ['other', 'flow']);
     }),

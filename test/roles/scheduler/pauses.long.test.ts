@@ -58,7 +58,10 @@ t.test('one processor, mistyped names, and wrong calls', (t) =>
     await t.rejects(apps.resume('a', { processor: 'send' }), { code: ErrorCode.CONFLICT, message: /resume the app/ });
     await elapse(2_000);
     t.match(await runs.get(id), { state: 'READY' });
-    t.strictSame(await apps.resume('a'), {});
+    t.strictSame(await apps.resume('a'), { paused: { app: false, processors: ['send'] } });
+    await elapse(2_000);
+    t.match(await runs.get(id), { state: 'READY' });
+    t.strictSame(await apps.resume('a', { processor: 'send' }), {});
     t.match(await runs.result(id), { state: 'SUCCEEDED' });
     await apps.pause('a');
     await apps.remove('a');

@@ -23,7 +23,8 @@ t.test('a job names a pause only while that keeps its runs from starting', (t) =
     t.equal(await after(apps.resumeWorker('a', 'w1')), '- - processorPaused -');
     t.equal(await after(apps.pause('a')), 'appPaused appPaused appPaused appPaused');
     t.equal((await jobs.get('a', 'any')).pausedBy, 'its paused app to be resumed');
-    t.equal(await after(apps.resume('a')), '- - - -');
+    t.equal(await after(apps.resume('a')), '- - processorPaused -');
+    t.equal(await after(apps.resume('a', { processor: 'other' })), '- - - -');
   }),
 );
 

@@ -57,7 +57,8 @@ export class Pausing implements Feature {
 
   async #resume(client: TaskdClient, { clock }: Runtime): Promise<void> {
     this.#isPaused = false;
-    while ((await client.apps.resume(this.app).catch(expectPassing)) === undefined) await elapse(clock, 300);
+    for (const options of [{}, { processor: 'task' }])
+      while ((await client.apps.resume(this.app, options).catch(expectPassing)) === undefined) await elapse(clock, 300);
   }
 
   async #submit(client: TaskdClient, { random }: Runtime): Promise<true> {

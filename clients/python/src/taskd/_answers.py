@@ -450,7 +450,9 @@ class Job:
     priority: int = field(default=0, repr=False)
     """The priority of the job's runs, from 0 to 9. Higher priorities start first."""
     is_declared: bool = field(default=False, repr=False)
-    """Set while the job follows the schedule that its task declares. Any other change than a pause ends that."""
+    """Set while the job follows the schedule that its task declares. An update overrides only its own settings, but
+    a put ends that.
+    """
     paused_by: str | None = field(default=None, repr=False)
     """What the job's runs wait for while its app, its processor or all workers that could take them are paused."""
     pause_reason: dict[str, Any] | None = field(default=None, repr=False)

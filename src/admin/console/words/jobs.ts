@@ -106,8 +106,8 @@ export const jobs = {
     '此任务在代码中声明，属于声明集合 {0}。下次部署会撤销你的修改：带有此集合的执行器启动时，或同步此集合时，会重新保存代码中的设置。如需保留修改，请修改代码。',
   ],
   editOfTask: [
-    "This job is declared in code, by its task's schedule. If you change it here, it stops following the code: the next deploy no longer updates or removes it. To follow the code again, delete the job.",
-    '此任务由任务定义的调度在代码中声明。在此修改后，它将不再跟随代码：下次部署不会再更新或删除它。如需重新跟随代码，请删除此任务。',
+    "This job is declared in code, by its task's schedule. The settings that you change here override the code, also after a deploy. All others follow the code, and the job goes with its schedule. To undo all such changes, delete the job.",
+    '此任务由任务定义的调度在代码中声明。在此修改的设置会覆盖代码，部署后依然有效。其余设置继续跟随代码，调度被移除时此任务也会被删除。如需撤销所有此类修改，请删除此任务。',
   ],
   removalOfDeclared: [
     'Declared in code: {0}. A worker or a deploy creates such a job again. To stop it, pause it.',

@@ -4,7 +4,7 @@ import { namedObject } from '../named-shapes.js';
 import { rate } from '../policy-shapes.js';
 import { type Route, route } from '../route.js';
 import { erased, erasedBody, paused } from '../shapes.js';
-import { expectedVersion, version } from '../version-shapes.js';
+import { expectedVersion, version, versionQuery } from '../version-shapes.js';
 import { present } from '../work-body.js';
 
 const limitsPath = '/apps/{app}/limits';
@@ -79,7 +79,7 @@ export const appSettingRoutes: readonly Route[] = [
     method: 'POST',
     path: '/apps/{app}/resume',
     id: 'resumeApp',
-    summary: 'End the pauses of an app and its processors, or that of one processor.',
+    summary: 'End the pause of an app, or that of one processor. Other pauses stay.',
     body: pauseScope,
     status: 200,
     answer: pauseResult,
@@ -185,7 +185,8 @@ export const appSettingRoutes: readonly Route[] = [
     path: calendarPath,
     id: 'deleteCalendar',
     summary: 'Delete a calendar that no job uses.',
+    query: z.strictObject(versionQuery),
     status: 204,
-    handle: ({ client, path }) => client.calendars.remove(path['app']!, path['calendar']!),
+    handle: ({ client, path, query }) => client.calendars.remove(path['app']!, path['calendar']!, query),
   }),
 ];

@@ -8,6 +8,7 @@ import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
 import { type Route, route } from '../route.js';
 import { job } from '../shapes.js';
+import { expectedVersion } from '../version-shapes.js';
 
 const text = z.string();
 const instantMs = instant.transform((time) => Date.parse(time));
@@ -82,10 +83,17 @@ export const auditRoutes: readonly Route[] = [
     path: '/apps/{app}/jobs/{job}/restore',
     id: 'restoreJob',
     summary: 'Give a job the settings of an earlier version, or bring a deleted job back.',
-    body: namedObject('RestoreRequest', { version: z.int().min(1).describe('A version from the audit trail') }),
+    body: namedObject('RestoreRequest', {
+      version: z.int().min(1).describe('A version from the audit trail'),
+      expectedVersion,
+    }),
     status: 200,
     answer: job,
     handle: async ({ client, path, body }) =>
-      jobJson(await client.jobs.restore(path['app']!, path['job']!, body.version)),
+      jobJson(
+        await client.jobs.restore(path['app']!, path['job']!, body.version, {
+          expectedVersion: body.expectedVersion ?? undefined,
+        }),
+      ),
   }),
 ];

@@ -7,7 +7,7 @@ import { schemaOf } from '../answer-shapes.js';
 import { namedObject } from '../named-shapes.js';
 import { rate } from '../policy-shapes.js';
 import { type Route, route } from '../route.js';
-import { expectedVersion } from '../version-shapes.js';
+import { expectedVersion, versionQuery } from '../version-shapes.js';
 import { present } from '../work-body.js';
 
 const budgetPath = '/apps/{app}/budgets/{budget}';
@@ -96,7 +96,7 @@ export const budgetRoutes: readonly Route[] = [
     path: budgetPath,
     id: 'deleteBudget',
     summary: 'Delete a budget that no job and no unfinished run uses, or the own limits of one value.',
-    query: ofValue,
+    query: ofValue.extend(versionQuery),
     status: 204,
     handle: ({ client, path, query }) => client.budgets.remove(path['app']!, path['budget']!, definedFields(query)),
   }),

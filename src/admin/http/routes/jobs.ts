@@ -30,6 +30,7 @@ import {
   startShape,
   typesFrom,
 } from '../shapes.js';
+import { versionQuery } from '../version-shapes.js';
 import { startOf, workOf } from '../work-body.js';
 
 const pageMax = 1_000;
@@ -165,8 +166,9 @@ export const jobRoutes: readonly Route[] = [
     path: jobPath,
     id: 'deleteJob',
     summary: 'Delete a job. Its waiting runs are cancelled; running ones continue.',
+    query: z.strictObject(versionQuery),
     status: 204,
-    handle: ({ client, path }) => client.jobs.remove(path['app']!, path['job']!),
+    handle: ({ client, path, query }) => client.jobs.remove(path['app']!, path['job']!, query),
   }),
   route({
     method: 'POST',

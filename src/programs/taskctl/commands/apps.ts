@@ -109,7 +109,7 @@ export function addApps(program: Command, withSession: WithSession): void {
 function addPause(apps: Command, withSession: WithSession): void {
   for (const [verb, description] of [
     ['pause', 'stop the runs of an app from starting; submissions are accepted, and running attempts go on'],
-    ['resume', 'end the pauses of an app and its processors, or that of one processor'],
+    ['resume', 'end the pause of an app, or that of one processor; other pauses stay'],
   ] as const) {
     apps
       .command(`${verb} <app>`)

@@ -10,6 +10,7 @@ import { type Column, cut } from '../../../text/output.js';
 import { parseCount } from '../../../text/quantities.js';
 import { isoInstant } from '../../../text/shown-instants.js';
 import type { CommandContext, WithSession } from './session.js';
+import { ifVersionFlag, type VersionFlags } from './versions.js';
 
 interface AuditFlags extends Pick<AuditFilter, 'app' | 'name' | 'run' | 'who'> {
   readonly kind?: AuditKind;
@@ -121,10 +122,11 @@ Examples:
     .argument('<name>', 'the job, which may be deleted')
     .argument('<version>', 'a version that "jobs versions" lists', parseCount(1, Number.MAX_SAFE_INTEGER))
     .description('give a job the settings of an earlier version, or bring a deleted job back')
+    .addOption(ifVersionFlag('only if the job is at this version now; 0: only if it is deleted'))
     .addHelpText('after', '\nExample:\n  taskctl jobs restore mail digest 17')
-    .action((app: string, name: string, wanted: number) =>
+    .action((app: string, name: string, wanted: number, { ifVersion }: VersionFlags) =>
       withSession(async ({ client, output, nowMs }) => {
-        const job = await client.jobs.restore(app, name, wanted);
+        const job = await client.jobs.restore(app, name, wanted, { expectedVersion: ifVersion });
         if (output.isJson) output.one(jobJson(job));
         else output.list([job], changedJobColumns(nowMs, [job]), jobJson, '');
         return undefined;

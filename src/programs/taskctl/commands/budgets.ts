@@ -144,10 +144,11 @@ Example:
     .alias('remove')
     .description('delete a budget; refused while a job or an unfinished run uses it')
     .addOption(forFlag("delete only this value's own limits, so that those of the budget hold for it again"))
+    .addOption(ifVersionFlag('only if it is at this version'))
     .addHelpText('after', '\nExamples:\n  taskctl budgets rm chat tokens\n  taskctl budgets rm chat plan --for acme')
-    .action((app: string, name: string, value: BudgetValueOptions) =>
+    .action((app: string, name: string, { ifVersion, ...value }: BudgetValueOptions & VersionFlags) =>
       withSession(async ({ client, output }) => {
-        await client.budgets.remove(await appName(client, app), name, value);
+        await client.budgets.remove(await appName(client, app), name, { ...value, expectedVersion: ifVersion });
         const sentence =
           value.for === undefined
             ? `budget ${app}/${name} is deleted`

@@ -163,10 +163,11 @@ Without --make-up-days, a feed's make-up working days, such as 补班 in a Chine
 
   onCalendar('rm')
     .description('delete a calendar; refused while a job uses it')
+    .addOption(ifVersionFlag('only if it is at this version'))
     .addHelpText('after', '\nExample:\n  taskctl calendars rm reports holidays')
-    .action((app: string, name: string) =>
+    .action((app: string, name: string, { ifVersion }: VersionFlags) =>
       withSession(async ({ client, output }) => {
-        await client.calendars.remove(await appName(client, app), name);
+        await client.calendars.remove(await appName(client, app), name, { expectedVersion: ifVersion });
         output.done(`calendar ${app}/${name} is deleted`, { app, name });
         return undefined;
       }),

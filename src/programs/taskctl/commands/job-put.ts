@@ -157,9 +157,9 @@ async function putOne(session: CommandContext, app: string, name: string, given:
     output.note(
       `the job is declared in the job set ${job.set}, so the next deploy undoes this change: make it in the code too`,
     );
-  } else if (before?.isDeclared && !job.isDeclared) {
+  } else if (before?.isDeclared && job.isDeclared && job.version !== before.version) {
     output.note(
-      "the job no longer follows its task's schedule in the code, also after a deploy; to go back, remove the job",
+      "the changed settings override the task's code, also after a deploy; to undo all such changes, remove the job",
     );
   }
   if (before !== undefined && job.paused && flags.paused === undefined) {

@@ -16,8 +16,9 @@ import { addJobPut } from './job-put.js';
 import { argumentsHelp, showSubmitted } from './runs.js';
 import type { CommandContext, WithSession } from './session.js';
 import { editOptions, labelOption, type StartFlags } from './setting-flags.js';
+import { ifVersionFlag, type VersionFlags } from './versions.js';
 
-interface SelectFlags extends BulkFlags {
+interface SelectFlags extends BulkFlags, VersionFlags {
   readonly name?: string;
   readonly processor?: string;
   readonly search?: string;
@@ -186,7 +187,10 @@ function addChange(jobs: Command, withSession: WithSession, change: (typeof chan
     .option('--failing', 'all jobs that "jobs ls --failing" lists')
     .option('--all', 'all jobs of the app')
     .option('--dry-run', 'with a filter or --all: only list the jobs');
-  if (isDestructive) command.option('--yes', 'required with a filter or --all');
+  if (isDestructive) {
+    command.option('--yes', 'required with a filter or --all');
+    command.addOption(ifVersionFlag('with a name: only if the job is at this version'));
+  }
   command
     .addHelpText(
       'after',
@@ -210,6 +214,8 @@ Examples:
           `error: give the name of a job, a filter (--name, --processor, --search, --failing), or --all${hint}`,
         );
       }
+      if (name === undefined && flags.ifVersion !== undefined)
+        command.error('error: --if-version needs the name of a job');
       if (name !== undefined && flags.dryRun) command.error('error: --dry-run needs a filter or --all');
       return withSession(async (session) => {
         const { client, output } = session;
@@ -221,7 +227,8 @@ Examples:
         }
         const names = await jobNames(client, app, name);
         if (isDestructive) await noteDependents(session, names[0], [names[1]]);
-        await client.jobs[action](...names);
+        if (action === 'remove') await client.jobs.remove(...names, { expectedVersion: flags.ifVersion });
+        else await client.jobs[action](...names);
         output.done(`${app}/${name} ${state}`, { app, name });
         return undefined;
       });

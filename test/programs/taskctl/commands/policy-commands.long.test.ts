@@ -411,7 +411,8 @@ t.test('pausing an app and its processors', (t) =>
     t.match((await taskctl(stage, 'apps resume a --processor send')).out, /is resumed; still paused: sennd/);
     await taskctl(stage, 'apps pause a');
     t.match(await taskctl(stage, 'apps resume a --processor send'), { code: 5 });
-    await taskctl(stage, 'apps resume a');
+    t.match((await taskctl(stage, 'apps resume a')).out, /is resumed; still paused: sennd/);
+    await taskctl(stage, 'apps resume a --processor sennd');
     t.notMatch((await taskctl(stage, 'apps ls')).out, /PAUSED/);
   }),
 );

@@ -118,6 +118,15 @@ export const appOperations: readonly Operation[] = [
     rows: { groups: { value: 2 } },
   },
   {
+    id: 'deleteCalendar',
+    beforeEach: ({ client }, { app }) => client.calendars.put(app, 'old', ['01-01']),
+    before: async () => ({ calendar: 'old' }),
+    library: ({ calendars }, options, { app, calendar }) => calendars.remove(app, calendar, options),
+    taskctl: 'calendars rm {app} {calendar}',
+    python: notInPython,
+    rows: { expectedVersion },
+  },
+  {
     id: 'putCalendar',
     echoesExcept: [],
     before: async () => ({ calendar: 'holidays' }),
@@ -203,7 +212,7 @@ export const appOperations: readonly Operation[] = [
     library: ({ budgets }, options, { app, budget }) => budgets.remove(app, budget, options),
     taskctl: 'budgets rm {app} {budget}',
     python: 'budgets.remove {app} {budget}',
-    rows: { for: { ...acme, at: 'BudgetPut.value' } },
+    rows: { for: { ...acme, at: 'BudgetPut.value' }, expectedVersion },
   },
   {
     id: 'getBudget',

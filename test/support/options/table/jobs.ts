@@ -5,6 +5,8 @@ import { budget, dailyJob } from './hooks.js';
 import { args, earlier, labels, later, notInPython, pagesItself, traceparent } from './samples.js';
 import { jobSettings, origins } from './settings.js';
 
+const expectedVersion = { value: 987_654, taskctl: 'ifVersion', refusal: /version/ };
+
 /** Creates what the settings refer to. */
 async function neighbours(stage: Stage, { app }: Values): Promise<void> {
   await Promise.all([
@@ -34,7 +36,7 @@ const definitionRows: Rows = {
   'after.0.app': { value: 'depot', at: 'jobPolicy.after.app', taskctl: ['--after', 'depot::shared'], ...ofOtherApp },
   'after.0.job': { value: 'shared', at: 'jobPolicy.after.job', taskctl: [], ...ofOtherApp },
   paused: { value: true },
-  expectedVersion: { value: 987_654, taskctl: 'ifVersion', refusal: /version/ },
+  expectedVersion,
 };
 
 const period = {
@@ -78,12 +80,12 @@ export const jobOperations: readonly Operation[] = [
   },
   {
     id: 'deleteJob',
-    before: dailyJob,
+    beforeEach: dailyJob,
     given: { job: '{job}' },
-    library: ({ jobs }, { job }, { app }) => jobs.remove(app, job),
+    library: ({ jobs }, { job, ...options }, { app }) => jobs.remove(app, job, options),
     taskctl: 'jobs rm {app} {job}',
     python: 'delete_job {app} {job}',
-    rows: { job: { value: '{job}', at: 'JobDelete.name' } },
+    rows: { job: { value: '{job}', at: 'JobDelete.name' }, expectedVersion },
   },
   {
     id: 'runJob',
@@ -108,10 +110,10 @@ export const jobOperations: readonly Operation[] = [
       return first;
     },
     given: { version: '{version}' },
-    library: ({ jobs }, { version }, { app, job }) => jobs.restore(app, job, version),
+    library: ({ jobs }, { version, ...options }, { app, job }) => jobs.restore(app, job, version, options),
     taskctl: 'jobs restore {app} {job} {version}',
     python: notInPython,
-    rows: { version: { value: '{version}', at: 'JobPut.cron', as: '0 0 * * *' } },
+    rows: { version: { value: '{version}', at: 'JobPut.cron', as: '0 0 * * *' }, expectedVersion },
   },
   {
     id: 'listJobs',

@@ -11,6 +11,7 @@ from .._answers import Budget, budget_of
 from .._errors import InvalidRequest
 from .._http import Request, path_of
 from .._model import Duration, Json, fields_of
+from .requests import delete_request
 
 
 class AsyncBudgets:
@@ -58,12 +59,14 @@ class AsyncBudgets:
                 yield budget_of(each)
             after = page["next"]
 
-    async def remove(self, app: str, name: str, *, for_: str | EllipsisType = ...) -> None:
-        """Raises `Conflict` while a job or an unfinished run uses the budget.
+    async def remove(
+        self, app: str, name: str, *, for_: str | EllipsisType = ..., expected_version: int | None = None
+    ) -> None:
+        """Raises `Conflict` while a job or an unfinished run uses the budget, or if `expected_version` differs.
 
         With `for_`, removes only the limits that were set for that value. That works even while it has runs.
         """
-        await self._send(_remove(app, name, for_))
+        await self._send(delete_request(_path(app, name, for_), expected_version))
 
 
 def _path(app: str, name: str, value: str | EllipsisType) -> str:
@@ -92,7 +95,3 @@ def _get(path: str) -> Request:
 def _values(app: str, name: str, after: str, waiting: bool) -> Request:
     query = {"after": after, "limit": 1_000, **({"waiting": "true"} if waiting else {})}
     return _get(f"{path_of('apps', app, 'budgets', name, 'values')}?{_query(query)}")
-
-
-def _remove(app: str, name: str, value: str | EllipsisType) -> Request:
-    return Request("DELETE", _path(app, name, value))

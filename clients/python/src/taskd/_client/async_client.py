@@ -49,7 +49,17 @@ from .._submittable import Submittable
 from .._task_info import get_task, list_tasks
 from .._watch import WatchStart, watch
 from .async_budgets import AsyncBudgets
-from .requests import cancel_run, checked_task, job_path, list_jobs, put_job, start_run, submission_of, write_job
+from .requests import (
+    cancel_run,
+    checked_task,
+    delete_request,
+    job_path,
+    list_jobs,
+    put_job,
+    start_run,
+    submission_of,
+    write_job,
+)
 from .result_polls import ResultWait
 from .senders import AsyncSender
 
@@ -487,8 +497,9 @@ class AsyncClient(AsyncSender):
         answer = await self._send(start_run(f"{job_path(app, name)}/run", arguments, labels, worker=worker))
         return str(answer["id"])
 
-    async def delete_job(self, app: str, name: str) -> None:
-        await self._send(Request("DELETE", job_path(app, name)))
+    async def delete_job(self, app: str, name: str, *, expected_version: int | None = None) -> None:
+        """With `expected_version`, raises `Conflict` if the job's `version` differs."""
+        await self._send(delete_request(job_path(app, name), expected_version))
 
     async def aclose(self) -> None:
         await self._http.transport.aclose()

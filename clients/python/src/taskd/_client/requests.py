@@ -53,6 +53,12 @@ def write_job(method: str, app: str, name: str, options: Mapping[str, Any]) -> R
     return Request(method, job_path(app, name), fields_of(options, app), repeatable="expected_version" not in options)
 
 
+def delete_request(path: str, expected_version: int | None) -> Request:
+    if expected_version is None:
+        return Request("DELETE", path)
+    return Request("DELETE", f"{path}{'&' if '?' in path else '?'}expectedVersion={quote(str(expected_version))}")
+
+
 def list_jobs(app: str, after: str) -> Request:
     query = f"?after={quote(after, safe='')}" if after else ""
     return Request("GET", path_of("apps", app, "jobs") + query, repeatable=True)

@@ -49,7 +49,17 @@ from .._submissions import ManySubmissions, Submission, submitted_id
 from .._submittable import Submittable
 from .._task_info import get_task, list_tasks
 from .._watch import WatchStart, watch
-from .requests import cancel_run, checked_task, job_path, list_jobs, put_job, start_run, submission_of, write_job
+from .requests import (
+    cancel_run,
+    checked_task,
+    delete_request,
+    job_path,
+    list_jobs,
+    put_job,
+    start_run,
+    submission_of,
+    write_job,
+)
 from .result_polls import ResultWait
 from .senders import Sender
 from .sync_budgets import Budgets
@@ -481,8 +491,9 @@ class Client(Sender):
         answer = self._send(start_run(f"{job_path(app, name)}/run", arguments, labels, worker=worker))
         return str(answer["id"])
 
-    def delete_job(self, app: str, name: str) -> None:
-        self._send(Request("DELETE", job_path(app, name)))
+    def delete_job(self, app: str, name: str, *, expected_version: int | None = None) -> None:
+        """With `expected_version`, raises `Conflict` if the job's `version` differs."""
+        self._send(delete_request(job_path(app, name), expected_version))
 
     def close(self) -> None:
         self._http.transport.close()

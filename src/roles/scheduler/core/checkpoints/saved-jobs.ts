@@ -60,6 +60,7 @@ function savedJob({ jobs }: Tables<'jobs'>, job: Job): taskd.SavedJob.$Propertie
     limitedAt: job.limitedAt || null,
     isDeleted: job.isDeleted,
     isRetired: job.isRetired,
+    edits: job.edits as string[],
     keptFireMs: job.keptFireMs ?? null,
     isUnplanned: jobs.unplanned.has(job),
     nextFireMs: job.nextFireMs ?? null,
@@ -102,6 +103,7 @@ function restoreJob(
   }
   copyFields(plainFields, saved, job);
   job.limitedAt = saved.limitedAt ?? 0;
+  if (saved.edits.length > 0) job.edits = saved.edits;
   job.handled.restore(saved.handled);
   if (saved.skipped > 0) {
     job.skips = saved.skips.map(({ reason, fireMs, count }) => ({ reason: reason!, fireMs: fireMs!, count: count! }));

@@ -25,7 +25,7 @@ export function scheduleProblem(
   const current = tasks.find(appId, name)?.current;
   if (current === undefined) return undefined;
   const task = owner.declarations.offered(appId, name);
-  if (task === undefined || job.isDeclared) return undefined;
+  if (task === undefined || (job.isDeclared && job.edits.length === 0)) return undefined;
   const { set } = policy;
   const kind = 'scheduleDiffers';
   if (task.job == null) return isLeftInSet(owner, job) ? { kind, reason: { code: 'leftInSet', set } } : undefined;

@@ -3,6 +3,7 @@
 import { digestOf } from '../../../../../base/digest.js';
 import { invalid } from '../../../../../base/errors.js';
 import { checkJobSet } from '../../../../../model/job-set.js';
+import { attemptsDefault } from '../../../../../model/retry-defaults.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { Job } from '../../tables/jobs/job-table.js';
 import type { Offered } from '../../tables/tasks/ranks.js';
@@ -61,7 +62,11 @@ function meaningOf(definition: taskd.JobPut.$Properties): taskd.JobPut.$Properti
 /** True if the job is as `definition` says, which is a result of `definitionOf`. */
 export function isStoredAs(job: Job, definition: taskd.JobPut.$Properties): boolean {
   const stored = definitionOf({ ...job.wholePut, name: job.name }, job.policy.set);
-  const [a, b] = [stored, definition].map((each) => taskd.JobPut.encode(meaningOf(each)).finish());
+  const [a, b] = [stored, definition].map((each) => {
+    // An update writes the default number of attempts back.
+    const retry = { ...each.retry, attemptsMax: each.retry?.attemptsMax || attemptsDefault };
+    return taskd.JobPut.encode({ ...meaningOf(each), retry }).finish();
+  });
   return Buffer.compare(a!, b!) === 0;
 }
 

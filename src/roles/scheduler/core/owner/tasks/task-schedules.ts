@@ -3,17 +3,19 @@
  *
  * - It is changed with the declaration, and keeps its pause. It is retired when the declaration has no schedule.
  * - It is stored only while a worker without a job set has the declaration. So the job of a task that is gone can be removed.
+ * - The settings that a client has edited keep their values: see job-edits.ts.
  * - A job of that name that a client or a job set has stored is left alone.
  *
- * Any other put clears `isDeclared`, so the owner changes only its own jobs.
+ * Any other put than an edit clears `isDeclared`, so the owner changes only its own jobs.
  */
 
 import { notReady, TaskdError } from '../../../../../base/errors.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
+import { withEdits } from '../../tables/jobs/job-edits.js';
 import type { Tables } from '../../tables/shard-state.js';
 import { absenceMs } from '../../tables/tasks/ranks.js';
 import type { Batch, BatchDecider } from '../jobs/batch-decider.js';
-import { isStoredAs } from '../sessions/offered-set.js';
+import { definitionOf, isStoredAs } from '../sessions/offered-set.js';
 import type { Session, SessionInfo } from '../sessions/session.js';
 import type { Owner } from '../shared/owner.js';
 import type { NamedTimers } from '../timers/timer-sets.js';
@@ -123,7 +125,9 @@ export class TaskSchedules {
       const job = jobs.find(appId, name);
       const isInForce = job?.isInForce === true;
       const worker = isInForce && !job.isDeclared ? undefined : this.#workerOf(appId, name);
-      const put = worker?.tasks?.get(name)?.declaration.job;
+      let put = worker?.tasks?.get(name)?.declaration.job;
+      if (put != null && isInForce && job.edits.length > 0)
+        put = definitionOf(withEdits(put, job.wholePut, job.edits), '');
       if (isInForce && job.isDeclared && tasks.find(appId, name)?.current?.job == null)
         removals.push(new taskd.JobVersion({ name, version: job.version }));
       else if (put != null && !(isInForce && isStoredAs(job, put)))

@@ -3,7 +3,7 @@ import { nameLengthMax } from '../../../../../base/limits.js';
 import { eachOf, isBreak, type Sliced } from '../../../../../base/sliced.js';
 import { workerNameIn } from '../../../../../base/worker-name.js';
 import { calendarProblem, calendarsMax, lengthProblem, limitsProblem } from '../../../../../model/policy-rules.js';
-import { replayRulesCentre, replayRulesResumptions } from '../../../../../model/replay-rules.js';
+import { replayRulesCancels, replayRulesCentre, replayRulesResumptions } from '../../../../../model/replay-rules.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { Calendar } from '../../../../../timer/calendar.js';
 import { newestFirst } from '../../derived/newest-first.js';
@@ -75,7 +75,8 @@ export class AppMachine {
         const text = `the whole app is paused, not just ${processor}: ${remedy}`;
         return this.#state.refuse(offset, ErrorCode.CONFLICT, text);
       }
-      const ended = [...names].filter((name) => processor === wholeApp || name === processor);
+      const endsAll = processor === wholeApp && this.#state.rules < replayRulesCancels;
+      const ended = [...names].filter((name) => endsAll || name === processor);
       if (ended.length === 0) return false;
       for (const name of ended) pauses.resume(name, appendMs);
     } else {

@@ -53,8 +53,10 @@ export class BatchMachine {
     for (const [i, plan] of plans.entries()) {
       const { offset: version, put } = versions[i]!;
       const job = jobs.ensure(appId, plan.name);
+      const { edits, isInForce } = job;
       this.#jobs.accepted(job, { offset: version, kind: 'put', put }, plan, appendMs);
       job.isDeclared ||= ofTasks;
+      if (ofTasks && isInForce) job.edits = edits;
     }
     for (const name of removals) {
       const job = jobs.find(appId, name);

@@ -11,6 +11,7 @@ import { ErrorCode } from '../../../../../base/errors.js';
 import { addedLabelsProblem, type LabelList, mergedLabels } from '../../../../../model/labels.js';
 import { lengthProblem } from '../../../../../model/policy-rules.js';
 import {
+  replayRulesCancels,
   replayRulesCentre,
   replayRulesDefaults,
   replayRulesDeploys,
@@ -23,6 +24,7 @@ import { backfillEndMs } from '../../derived/backfills.js';
 import { jobRunProblem, liveRunsMax, overlaps } from '../../derived/overlap.js';
 import { isSkippedForSubmitted } from '../../derived/rivals.js';
 import { noBytes } from '../../formats/hot-records.js';
+import { editsAfter, noEdits } from '../../tables/jobs/job-edits.js';
 import { isSameSchedule, jobPolicyOf } from '../../tables/jobs/job-schedule.js';
 import type { Job, Proposal } from '../../tables/jobs/job-table.js';
 import { encodedWithoutLabels } from '../../tables/runs/policy-labels.js';
@@ -123,9 +125,22 @@ export class JobMachine {
     const job = this.#oldest(message.appId, message.name, message.version);
     if (job === undefined) return false;
     const proposal = this.#state.jobs.takeProposal(job);
+    const { edits } = job;
+    const before = this.#isEdit(job, proposal.put) ? job.wholePut : undefined;
     this.accepted(job, proposal, message, appendMs);
+    if (before !== undefined) {
+      job.isDeclared = true;
+      job.edits = editsAfter(edits, before, job.wholePut, this.#state.tasks.find(job.appId, job.name)?.current?.job);
+      this.#state.observer?.declarations.schedules.review(job.appId, [job.name]);
+    }
     this.#state.accept(proposal.offset);
     return true;
+  }
+
+  /** See job-edits.ts. An update and a restore are made from the job that they have read, so they copy its pause. */
+  #isEdit(job: Job, put: taskd.JobPut | undefined): boolean {
+    if (this.#state.rules < replayRulesCancels || !job.isInForce || !job.isDeclared || put === undefined) return false;
+    return put.isPausedCopied && jobPolicyOf(put).set === '';
   }
 
   /** Makes a change that the owner has accepted and planned. */
@@ -135,6 +150,7 @@ export class JobMachine {
     if (proposal.put !== undefined) {
       const before = job.put;
       job.isDeclared = this.#givesToTask(job, proposal.put);
+      job.edits = noEdits;
       if (job.isDeclared) this.#state.observer?.declarations.schedules.review(job.appId, [job.name]);
       this.#putInForce(job, proposal.put, proposal.offset);
       job.dialect = message.dialect;

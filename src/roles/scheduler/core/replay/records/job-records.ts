@@ -4,6 +4,7 @@ import { digestTextLength } from '../../../../../base/digest.js';
 import { ErrorCode } from '../../../../../base/errors.js';
 import { nameLengthMax } from '../../../../../base/limits.js';
 import {
+  replayRulesCancels,
   replayRulesDeclarations,
   replayRulesFirst,
   replayRulesFullDisk,
@@ -68,8 +69,18 @@ export const JOB_DELETE: RecordRow<taskd.JobDelete> = {
   growth: 'none',
   mayFreeMuch: true,
   audit: jobDeleted,
-  effect({ state, jobs }, { appId, name }, { offset }, appendMs) {
+  effect({ state, jobs }, { appId, name, expectedVersion }, { offset }, appendMs) {
     if (!checkName(state, name, offset)) return false;
+    const job = state.jobs.find(appId, name);
+    if (
+      expectedVersion != null &&
+      state.rules >= replayRulesCancels &&
+      job?.isInForce &&
+      job.version !== expectedVersion
+    ) {
+      const text = `version ${expectedVersion} was expected, but the job is at version ${job.version}: read the job again`;
+      return state.refuse(offset, ErrorCode.CONFLICT, text);
+    }
     // Not for the removals of a sync: it prunes the jobs of a release whose workers are about to leave.
     state.observer?.declarations.schedules.review(appId, [name]);
     return jobs.deleted(appId, name, offset, appendMs);

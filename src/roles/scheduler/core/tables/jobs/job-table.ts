@@ -8,6 +8,7 @@ import { taskd } from '../../../../../net/wire/generated/messages.js';
 import { noBytes } from '../../formats/hot-records.js';
 import type { RunList } from '../runs/run-list.js';
 import { HandledTimes } from './handled-times.js';
+import { noEdits } from './job-edits.js';
 import { jobPolicyOf, noJobPolicy } from './job-schedule.js';
 import { RecentRuns } from './recent-runs.js';
 import type { Success } from './success.js';
@@ -135,8 +136,10 @@ export class Job {
   idleSinceMs: number | undefined;
   proposals: readonly Proposal[] = none;
   isDeleted = false;
-  /** True if the job follows the schedule in its task's declaration: see task-schedules.ts. Another put ends that. */
+  /** True if the job follows the schedule in its task's declaration: see task-schedules.ts. A put that is no edit ends that. */
   isDeclared = false;
+  /** While it `isDeclared`: the settings that override the declaration. See job-edits.ts. */
+  edits: readonly string[] = noEdits;
   /**
    * True if the job has left its job set, or its task's declaration. It is not in force, but keeps its name, so that a later put finds its pause and its
    * unfinished runs.
