@@ -110,7 +110,11 @@ export class CommandService {
       this.#queries.whenApplied(driver, offset, applied, resolve);
     });
     // If the client sent this command twice, only the first record took effect, so use that record's offset.
-    const first = driver.core.views.original((key === '' ? undefined : driver.core.views.requestOffset(key)) ?? offset);
+    const storedAt = (key === '' ? undefined : driver.core.views.requestOffset(key)) ?? offset;
+    const first = driver.core.views.original(storedAt);
+    // A submit that is refused because of its idempotency key also has the key's run as its original.
+    const ofDuplicate = first === storedAt ? undefined : driver.core.views.verdict(storedAt);
+    if (ofDuplicate?.accepted === false) throw refusalOf(ofDuplicate);
     if (request.command === 'signal') {
       checkAccepted(driver, first);
       const run = request.signal!.runKey ? driver.core.views.signal(first)?.run : undefined;

@@ -108,6 +108,8 @@ t.test('an idempotency key outlasts its run, unless idempotency_ms is 0', async 
   };
   t.equal(await isKept({ idempotencyKey: 'a' }), true);
   t.equal(await isKept({ idempotencyKey: 'b', idempotencyMs: 0 }), false);
+  const moved = { processor: 'p', idempotencyKey: 'a', delayMs: 500 };
+  await t.rejects(send({ app: 'mail', submit: moved }), { code: ErrorCode.CONFLICT, message: /cancelled run/ });
 });
 
 t.test('a job without a dialect gets the current rules, unless it is an unchanged format-1 job', async (t) => {
