@@ -51,7 +51,7 @@ export function withOwnApp<T>(server: string, load: Load<T>, lastingApp?: string
     } finally {
       // Two steps, because an erasure can take long, or fail while a broker is down.
       if (await removed(`the app ${app}`, apps.remove(app, { force: true }), `apps rm ${app} --erase --yes`)) {
-        await apps.remove(app, { erase: true, force: true }).catch((error: Error) => {
+        await apps.remove(app, { erase: true, force: true, withUndoIncomplete: true }).catch((error: Error) => {
           tell(`the runs of ${app} stay in the history until they expire: ${error.message}`);
         });
       }

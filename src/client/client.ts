@@ -158,6 +158,7 @@ export type {
 export type { CalendarDays } from './jobs/calendars.js';
 export type { DeadReplayOptions } from './jobs/dead-letters.js';
 export type { FailureFilter, FailureGroup, Failures } from './jobs/failures.js';
+export { IncompleteError } from './jobs/incomplete-error.js';
 export type { JobChange, TaskJobChange, TaskJobDefinition } from './jobs/job-change.js';
 export type { JobSearch } from './jobs/job-search.js';
 export type { Synced, SyncOptions } from './jobs/job-sync.js';

@@ -11,8 +11,6 @@ export const historyPayloadBytesMax: number = 8 * KIB;
 export const historyPieceBytes: number = 256 * KIB;
 /** Once the details of a run have this size, the values of its further steps are left out. */
 export const historyValuesBytesMax: number = 32 * MIB;
-/** Text search looks at this many leading bytes of each field: arguments, result and error. */
-export const historyTextBytesMax: number = 1 * KIB;
 /**
  * Retention limit of taskd.history, in bytes. The limit can be low, because the broker copies new runs from this topic
  * to its history files within seconds.

@@ -67,14 +67,14 @@ export class TextSearch {
     ];
   }
 
-  /** Searches the first `bytesMax` bytes of each field: the same as `textOf` in broker/history/run-text.ts. */
-  isInRun(view: taskd.RunView.$Properties, bytesMax: number): boolean {
+  /** Searches the same fields as `textOf` in broker/history/run-text.ts. */
+  isInRun(view: taskd.RunView.$Properties): boolean {
     const texts = [formatRunId(view.shard!, view.run!), view.job, view.processor, view.error];
     const lines = [
       ...texts.map((text) => Buffer.from(text ?? '')),
       ...[view.result, view.arguments].map((each) => splitPayload(each ?? new Uint8Array(0)).body),
     ];
-    return this.isIn(Buffer.concat(lines.flatMap((line) => [line.subarray(0, bytesMax), lineBreak])));
+    return this.isIn(Buffer.concat(lines.flatMap((line) => [line, lineBreak])));
   }
 
   /** `fields` is UTF-8. */

@@ -14,7 +14,7 @@ const others = {
   'have their own test below': 'client.nodes problems.list client.close producer.close consumer.close consumer.commit',
   'calls jobs.get, put, list and remove, each with its own limit': 'jobs.sync',
   'reads real files, and then uploads like putBytes': 'artifacts.put',
-  internal: `runs.matching runs.changeInPhase runs.otherAppsWith runs.erasing runs.forgetArguments runs.watchEncoded runs.outputPage
+  internal: `runs.matching runs.changeInPhase runs.otherAppsWith runs.unprepared runs.erasing runs.forgetArguments runs.watchEncoded runs.outputPage
     runs.find runs.cancelIn runs.storedTimeline runs.openJournal runs.stepId jobs.page jobs.searchPage jobs.backfillFires jobs.syncDefinitions jobs.putAll client.workDuringUpgrade
     runs.submitDescribed apps.clusterRelease tasks.page groups.close groups.removeAndListKept consumer.closeAll consumer.waitForOthers`,
 };

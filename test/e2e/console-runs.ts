@@ -89,7 +89,7 @@ export async function findAndErase(t: Test, page: Page, client: TaskdClient, ser
   await dialog.getByLabel('Action').selectOption('erase');
   await dialog.getByText('Deleted jobs that match').waitFor();
   const [sent] = await Promise.all([page.waitForRequest('**/bulk/runs'), button('Erase (0)').click()]);
-  t.strictSame(sent.postDataJSON(), { action: 'erase', labels: { tenant: 'gone' } });
+  t.match(sent.postDataJSON(), { action: 'erase', labels: { tenant: 'gone' } });
   await dialog.getByText(', 0 remaining').waitFor();
   await button('Close').click();
   t.notOk((await client.runs.get(other)).isErased);
@@ -136,6 +136,7 @@ export async function warnOfMissedRuns(t: Test, page: Page, client: TaskdClient,
   await dialog.getByText('Deleted jobs that match').waitFor();
   t.equal(await dialog.getByText(warning).count(), 1, 'before the erasure');
   await dialog.getByRole('button', { name: 'Erase (0)' }).click();
+  await dialog.getByText('the erasure is not complete').waitFor();
   await dialog.getByText(', 0 remaining').waitFor();
   t.equal(await dialog.getByText(warning).count(), 1, 'and after it');
   await client.apps.remove(app, { erase: true });

@@ -59,7 +59,7 @@ t.test('Cancel never skips an undoing, and one that was skipped needs attention'
 
   await page.goto(`http://127.0.0.1:${adminPort}/#/`);
   await page.getByRole('region', { name: 'Needs attention' }).getByRole('link', { name: 'Undoing incomplete' }).click();
-  await click('Erase', 'erase');
+  t.same(await click('Erase without the undoing', 'erase'), { withUndoIncomplete: true });
   await page.getByText(`some of their effects may remain: ${id}`).waitFor();
   await page.getByRole('region', { name: 'Erased' }).getByText('Its undoing was incomplete').waitFor();
 });

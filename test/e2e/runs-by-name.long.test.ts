@@ -9,7 +9,7 @@ import { TaskdClient } from '../../src/client/client.js';
 import type { DeclaredTask } from '../../src/model/declared-task.js';
 import { parseJobFile } from '../../src/programs/taskctl/job-file.js';
 import { jobJson } from '../../src/text/job-views.js';
-import { type ProcessorContext, task, Worker } from '../../src/worker/worker.js';
+import { NonRetryable, type ProcessorContext, task, Worker } from '../../src/worker/worker.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 import t, { type Test } from '../support/tap.js';
 
@@ -60,7 +60,10 @@ t.test('an erasure by label finds the runs that began by name, and says when it 
   t.match(await runs.searchPage({ app, key: 'acme' }), { unpreparedTasks: ['send'] });
   const { err } = await runProgram('taskctl', ['--server', common.servers, 'runs', 'search', '--label', 'tenant=acme']);
   t.match(err, /may be missed, .* runs of send:/);
-  t.same(await erase(), { total: 3, done: 3, skipped: 0, unpreparedTasks: ['send'] });
+  const progress = { total: 3, done: 3, skipped: 0, unpreparedTasks: ['send'] };
+  await t.rejects(erase(), { progress, message: /some runs of send yet: start the workers.*Done: 3 of 3/ });
+  const flags = ['--server', common.servers, 'runs', 'cancel', '--app', app, '--label', 'tenant=acme', '--yes'];
+  t.match(await runProgram('taskctl', flags), { code: 5, err: /is not complete, because no worker has computed/ });
   await work(t, sending(app));
   await runs.result(late.id);
   t.same(await erase(), { total: 1, done: 1, skipped: 0 });
@@ -138,6 +141,18 @@ t.test("refused arguments make a dead letter with the schema's error, and its re
   const replay = await client.dead.replay(id, { arguments: { tenant: 'acme' } });
   await runs.result(replay.id);
   t.same((await runs.get(replay.id))!.labels, { by: 'ada', tenant: 'acme' });
+});
+
+t.test('a replay whose arguments are refused keeps the labels of its dead letter', async (t) => {
+  const app = 'correcting';
+  const schema = z.object({ tenant: z.string(), padding: z.string().optional() });
+  const run = (): Promise<never> => Promise.reject(new NonRetryable('no'));
+  await work(t, task({ app, name: 'send', schema, labels: ({ tenant }) => ({ tenant }), run }));
+  const { id } = await runs.submit(app, { processor: 'send', arguments: { tenant: 'acme' } });
+  t.match(await runs.result(id), { state: 'DEAD', labels: { tenant: 'acme' } });
+  const replay = await client.dead.replay(id, { arguments: { tenant: 'acme', padding: 1 } });
+  t.match(await runs.result(replay.id), { state: 'DEAD', error: /padding/, labels: { tenant: 'acme' } });
+  t.same((await client.bulk.runs(app, 'erase', { labels: { tenant: 'acme' } })).ids, [id, replay.id]);
 });
 
 t.test("a child by name gets its task's labels, and can go without its order", async (t) => {

@@ -193,9 +193,11 @@ class Play {
     const { apps, bulk } = shop.client;
     switch (this.#caused) {
       case 'removal':
-        return shop.again(() => apps.remove('old', { erase: true, force: true }));
+        return shop.again(() => apps.remove('old', { erase: true, force: true, withUndoIncomplete: true }));
       case 'erasure':
-        return shop.again(async () => (await bulk.runs('old', 'erase', { labels: { tenant: 'acme' } })).apply());
+        return shop.again(async () =>
+          (await bulk.runs('old', 'erase', { labels: { tenant: 'acme' } })).apply({ withUndoIncomplete: true }),
+        );
       case 'takeover':
         return this.#world.process(this.log.owner!).restart();
       case 'load':

@@ -47,9 +47,37 @@ def test_a_search_and_an_erasure_name_the_tasks_that_they_may_miss(
 
     assert len(list(client.search(app=app, labels=labels))) == len(asyncio.run(search())) == 1
     for count in (1, 0):
-        erased = client.bulk_runs(app, "erase", labels=labels)
-        assert (erased, erased.unprepared_tasks) == (count, ["send"])
-    assert caplog.text.count("the labels and keys of runs of send") == 4
+        with pytest.raises(taskd.Incomplete, match=f"start the workers .* Done: {count},") as raised:
+            client.bulk_runs(app, "erase", labels=labels)
+        assert (raised.value.done, raised.value.unprepared_tasks) == (count, ["send"])
+    assert caplog.text.count("the labels and keys of runs of send") == 2
+
+
+def test_an_erasure_leaves_a_run_whose_undoing_is_incomplete(
+    client: taskd.Client, worker: taskd.Worker, app: str
+) -> None:
+    def refund(_: object) -> None:
+        raise taskd.NonRetryable("the bank is closed")
+
+    @worker.processor
+    def order(ctx: taskd.Context) -> None:
+        ctx.step("charge", lambda _: 1, undo=refund)
+        raise taskd.NonRetryable("no seats")
+
+    erasures: list[Any] = [
+        lambda run_id, **more: client.erase(run_id, **more),
+        lambda _, **more: client.bulk_runs(app, "erase", processor="order", **more),
+        lambda _, **more: client.remove_app(app, erase=True, **more),
+    ]
+    with worker:
+        for erase in erasures:
+            run_id = client.submit(app, "order")
+            with pytest.raises(taskd.RunFailed):
+                client.result(run_id)
+            with pytest.raises(taskd.Incomplete) as raised:
+                erase(run_id, force=True)
+            assert raised.value.left == [run_id]
+            assert run_id in erase(run_id, with_undo_incomplete=True).undo_incomplete
 
 
 def test_an_erasure_names_the_other_apps_that_have_the_label(

@@ -10,11 +10,14 @@ export class ApiError extends Error {
   readonly status: number;
   /** The code of taskd's error. Undefined if there was no answer, or one from a proxy. */
   readonly code: string | undefined;
+  /** Further fields of taskd's error. */
+  readonly details: object;
 
-  constructor(status: number, message: string, code?: string) {
+  constructor(status: number, message: string, code?: string, details: object = {}) {
     super(message);
     this.status = status;
     this.code = code;
+    this.details = details;
   }
 
   get needsSignIn(): boolean {
@@ -90,8 +93,8 @@ export async function request<T>(
   const answer = await response.text().catch(unanswered);
   if (response.status < 500 && !response.headers.has('idempotent-replayed')) onHandled?.();
   if (response.ok) return (answer === '' ? undefined : parseJson(answer)) as T;
-  const { code, message = `HTTP ${response.status}` } = problemIn(answer);
-  const error = new ApiError(response.status, errorText(code, message), code);
+  const { code, message = `HTTP ${response.status}`, ...details } = problemIn(answer);
+  const error = new ApiError(response.status, errorText(code, message), code, details);
   if (error.needsSignIn && path !== '/session') onSignIn();
   throw error;
 }
@@ -99,8 +102,8 @@ export async function request<T>(
 /** Extracts `error` from a JSON response body. A proxy's own page has none. */
 function problemIn(text: string): { code?: string; message?: string } {
   try {
-    const { code, message } = (parseJson(text) as { error: { code: string; message: string } }).error;
-    return { code, message };
+    const { code, message, ...details } = (parseJson(text) as { error: { code: string; message: string } }).error;
+    return { code, message, ...details };
   } catch {
     return text.trim() === '' || text.trimStart().startsWith('<') ? {} : { message: text.trim() };
   }

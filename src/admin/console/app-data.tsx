@@ -5,7 +5,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { ActionForm } from './action-form.js';
 import { act } from './acts.js';
 import { get, pathOf, request } from './api.js';
-import { ForceSwitch } from './bulk-dialog.js';
+import { ForceSwitch, UndoIncompleteSwitch } from './bulk-dialog.js';
 import { ActionDialog } from './dialog.js';
 import { NotSaved, useEdits } from './edits.js';
 import type { AppRetention, BulkRunsResult, Erased, WipeRequest, WipeResult } from './generated/api.js';
@@ -147,9 +147,14 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
   const [typed, setTyped] = useState('');
   const [erases, setErases] = useState(false);
   const [isForced, setForced] = useState(false);
+  const [withUndoIncomplete, setUndoIncomplete] = useState(false);
   const go = goIfStillHere();
   const perform = async (send: Send): Promise<void> => {
-    const query = { erase: erases ? 'true' : '', force: isForced ? 'true' : '' };
+    const query = {
+      erase: erases ? 'true' : '',
+      force: isForced ? 'true' : '',
+      withUndoIncomplete: erases && withUndoIncomplete ? 'true' : '',
+    };
     const erased = await send<Erased | undefined>('DELETE', pathOf(['apps', app], query));
     const warning = undoIncompleteText(erased?.undoIncomplete);
     go([]);
@@ -170,6 +175,7 @@ function RemoveDialog({ app, onClose }: { app: string; onClose: () => void }): V
         {text('eraseAll')}
       </label>
       <ForceSwitch {...{ isForced, setForced }} />
+      {erases && <UndoIncompleteSwitch isOn={withUndoIncomplete} setOn={setUndoIncomplete} />}
       {erases ? <ErasedCount app={app} /> : <p class="quiet">{text('keepsRunsNote')}</p>}
       <label>
         {text('typeName', app)}

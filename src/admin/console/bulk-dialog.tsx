@@ -1,9 +1,9 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type ActionFormProps, stay } from './action-form.js';
-import { request as ask } from './api.js';
+import { ApiError, request as ask } from './api.js';
 import { ActionDialog } from './dialog.js';
-import type { BulkJobsResult, BulkRunsRequest, BulkRunsResult } from './generated/api.js';
+import type { BulkJobsResult, BulkRunsResult } from './generated/api.js';
 import { dependentsNote } from './job-notes.js';
 import { Answer } from './list.js';
 import { useLoaded } from './loading.js';
@@ -59,6 +59,7 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
   const show = (outcome: Outcome): void => void (currentKey.current === key && setLatest({ ...outcome, key }));
   const [isApplying, setApplying] = useState(false);
   const [mayLackWork, setMayLackWork] = useState(false);
+  const [wasIncomplete, setIncomplete] = useState(false);
   const isStopped = useRef(false);
   const stop = (): void => {
     isStopped.current = true;
@@ -66,27 +67,37 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
   useEffect(() => stop, []);
 
   const countMatches = async (): Promise<typeof stay> => {
-    const { path, body, withoutMatches } = request!;
-    const counted = await ask<BulkRunsResult>('POST', path, { body: { ...body, dryRun: true } });
-    show({ counted: { ...counted, next: counted.next ?? (withoutMatches ? (body as BulkRunsRequest) : null) } });
+    const { path, body } = request!;
+    show({ counted: await ask<BulkRunsResult>('POST', path, { body: { ...body, dryRun: true } }) });
     return stay;
   };
   const apply = async (send: Send): Promise<typeof stay> => {
     isStopped.current = false;
     setApplying(true);
+    setIncomplete(false);
     let progress: Counts = { ...counted!, done: 0, skipped: 0 };
     show({ progress });
+    const add = (step: Counts): void => {
+      progress = {
+        ...step,
+        done: progress.done + step.done,
+        skipped: progress.skipped + step.skipped,
+        undoIncomplete: [...(progress.undoIncomplete ?? []), ...(step.undoIncomplete ?? [])],
+      };
+      show({ progress });
+    };
     try {
       for (let step = counted!; step.next !== null && !isStopped.current;) {
         step = await send<BulkRunsResult>('POST', request!.path, step.next).finally(onChanged);
-        progress = {
-          ...step,
-          done: progress.done + step.done,
-          skipped: progress.skipped + step.skipped,
-          undoIncomplete: [...(progress.undoIncomplete ?? []), ...(step.undoIncomplete ?? [])],
-        };
-        show({ progress });
+        add(step);
       }
+    } catch (error) {
+      // A step that has left runs has still changed others.
+      if (error instanceof ApiError && 'done' in error.details) {
+        add(error.details as Counts);
+        setIncomplete(true);
+      }
+      throw error;
     } finally {
       setApplying(false);
       setMayLackWork(send.mayLackWork === true);
@@ -94,7 +105,7 @@ export function BulkDialog({ title, request, countsAtOnce, children, onChanged, 
     return stay;
   };
   const note = counted?.matched === 0 ? request?.withoutMatches : request?.warning;
-  const mayCount = !countsAtOnce || Boolean(progress?.remaining);
+  const mayCount = !countsAtOnce || wasIncomplete || Boolean(progress?.remaining);
   const form: Pick<ActionFormProps, 'action' | 'look' | 'perform'> =
     counted?.next && request
       ? {
@@ -168,6 +179,16 @@ export function ForceSwitch({ isForced, setForced }: { isForced: boolean; setFor
     <label class="switch">
       <input type="checkbox" checked={isForced} onChange={() => setForced(!isForced)} />
       {text('eraseForced')}
+    </label>
+  );
+}
+
+/** Lets an erasure take the runs that have ended with an incomplete undoing. */
+export function UndoIncompleteSwitch({ isOn, setOn }: { isOn: boolean; setOn: (is: boolean) => void }): VNode {
+  return (
+    <label class="switch">
+      <input type="checkbox" checked={isOn} onChange={() => setOn(!isOn)} />
+      {text('eraseUndoIncomplete')}
     </label>
   );
 }

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pathOf } from './api.js';
 import { BulkConditions } from './bulk-conditions.js';
-import { BulkDialog, Choice, ForceSwitch, OtherApps } from './bulk-dialog.js';
+import { BulkDialog, Choice, ForceSwitch, OtherApps, UndoIncompleteSwitch } from './bulk-dialog.js';
 import type { BulkRunAction, BulkRunsRequest, Run } from './generated/api.js';
 import { pauseByCost, useLoaded } from './loading.js';
 import { plainText } from './plain-text.js';
@@ -68,11 +68,15 @@ function BulkRuns({ filter, runs, onChanged, onClose }: BulkRunsProps & { onClos
   const withoutMatches = erasesJobs ? 'eraseRemovedJobs' : undefined;
   const path = pathOf(['apps', app, 'bulk', 'runs']);
   const [isForced, setForced] = useState(false);
-  const force = action === 'erase' && isForced ? { force: true } : {};
+  const [withUndoIncomplete, setUndoIncomplete] = useState(false);
+  const options = action === 'erase' && {
+    ...(isForced && { force: true }),
+    ...(withUndoIncomplete && { withUndoIncomplete }),
+  };
   return (
     <BulkDialog
       title={app === '' ? text('bulk') : text('bulkRuns', app)}
-      request={isReady ? { ...actions[action], path, body: { ...body, ...force }, withoutMatches } : undefined}
+      request={isReady ? { ...actions[action], path, body: { ...body, ...options }, withoutMatches } : undefined}
       countsAtOnce
       {...{ onChanged, onClose }}
     >
@@ -96,6 +100,7 @@ function BulkRuns({ filter, runs, onChanged, onClose }: BulkRunsProps & { onClos
           </div>
           {typeof body !== 'string' && <Conditions of={body} labels={filter.label} />}
           {action === 'erase' && <ForceSwitch {...{ isForced, setForced }} />}
+          {action === 'erase' && <UndoIncompleteSwitch isOn={withUndoIncomplete} setOn={setUndoIncomplete} />}
           {isReady && action === 'erase' && !body.labels && <SearchedApps key={app} app={app} filter={filter} />}
         </>
       )}

@@ -82,6 +82,14 @@ export const eraseRun: Action<Run> = {
     undoIncompleteText(results.flatMap((each) => (each as Erased | undefined)?.undoIncomplete ?? [])),
 };
 
+export const eraseNotUndone: Action<Run> = {
+  ...eraseRun,
+  name: 'eraseNotUndone',
+  applies: ({ isErased, isUndoIncomplete }) => !isErased && isUndoIncomplete === true,
+  notesOn: () => [text('eraseUndoIncomplete')],
+  perform: ({ id }, send) => send('POST', pathOf(['runs', id, 'erase']), { withUndoIncomplete: true }),
+};
+
 /** Names the runs in the answers of an erasure. Empty if there are none. */
 export function undoIncompleteText(given: readonly string[] = []): string {
   const ids = [...new Set(given)];

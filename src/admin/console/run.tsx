@@ -12,7 +12,7 @@ import { plainText, shortError } from './plain-text.js';
 import { count, size } from './quantities.js';
 import { may } from './rights.js';
 import { linkTo, type Place } from './router.js';
-import { cancelRun, eraseRun } from './run-actions.js';
+import { cancelRun, eraseNotUndone, eraseRun } from './run-actions.js';
 import { hasEditableArguments, ReplayDialog, RunDialog } from './run-dialog.js';
 import { Labels, Pair, State, Took } from './run-facts.js';
 import { RunLog } from './run-log.js';
@@ -95,6 +95,7 @@ function Details({ of: run, place, reload }: { of: KnownRun; place: Place; reloa
           </button>
         )}
         <ActionButton action={eraseRun} row={run} name={run.id} onDone={onChanged} />
+        <ActionButton action={eraseNotUndone} row={run} name={run.id} onDone={onChanged} />
       </header>
       <RunStatus
         run={run}

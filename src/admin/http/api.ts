@@ -18,7 +18,7 @@ import { changes, EventStreams } from './event-stream.js';
 import { checkSite, tokenAdvice, tokenIn } from './guard.js';
 import { type CreateDriver, HttpWorkers } from './http-workers.js';
 import { openApi } from './openapi.js';
-import { checked, draining, HttpProblem, problemOf, RejectionProblem } from './problems.js';
+import { checked, draining, HttpProblem, problemOf } from './problems.js';
 import { RepeatedRequests, requestIdOf, takesKey } from './repeated-requests.js';
 import { readBody } from './request-body.js';
 import { type HttpPools, RequestMemory } from './request-memory.js';
@@ -91,12 +91,12 @@ export class HttpApi {
     } catch (error) {
       if (gone.signal.aborted) return;
       if (shouldReconnect(request, error)) return interrupt(response, error);
-      const { status, code, message, headers } = problemOf(error);
+      const { status, code, message, headers, details } = problemOf(error);
       if (status === 500) this.#options.logger.error({ error, path: request.url }, 'an HTTP API request failed');
       if (!response.headersSent) for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
       if (status === 401 && !response.headersSent) response.setHeader('www-authenticate', 'Bearer');
       await send(response, writer, status === 401 && hasProxyPassword(request) ? 403 : status, {
-        error: { code, message, ...(error instanceof RejectionProblem && error.details) },
+        error: { code, message, ...details },
       });
     } finally {
       memory.release();

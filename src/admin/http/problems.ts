@@ -1,5 +1,6 @@
 import type { z } from 'zod';
 import { ErrorCode, isTaskdError, Retry } from '../../base/errors.js';
+import { IncompleteError } from '../../client/jobs/incomplete-error.js';
 import { InputError } from '../../text/input-error.js';
 import { typeError } from '../../text/type-errors.js';
 
@@ -9,6 +10,8 @@ export class HttpProblem extends Error {
   readonly code: string;
   /** Additional headers of the answer. With the statuses 429 and 503, they always include `Retry-After`. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Further fields of the answer's `error`. */
+  details: object = {};
 
   constructor(status: number, code: string, message: string, headers: Readonly<Record<string, string>> = {}) {
     super(message);
@@ -20,12 +23,17 @@ export class HttpProblem extends Error {
 
 /** The flow has rejected an ask. */
 export class RejectionProblem extends HttpProblem {
-  /** Further fields of the answer's `error`. */
-  readonly details: object;
-
   constructor(message: string, runId: string, errorFields: object) {
     super(422, 'REJECTED', message);
     this.details = { runId, errorFields };
+  }
+}
+
+/** An erasure or a bulk action has left runs. `counts` has what the request has done. */
+export class IncompleteProblem extends HttpProblem {
+  constructor({ problem, left }: IncompleteError, counts: object = {}) {
+    super(409, 'CONFLICT', problem);
+    this.details = { left, ...counts };
   }
 }
 
@@ -52,6 +60,7 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 /** Converts any error to an HTTP error response. Server-side failures map to a 5xx status. */
 export function problemOf(error: unknown): HttpProblem {
   if (error instanceof HttpProblem) return error;
+  if (error instanceof IncompleteError) return new IncompleteProblem(error);
   if (error instanceof InputError) return new HttpProblem(400, 'INVALID', error.message);
   if (!isTaskdError(error)) return new HttpProblem(500, 'INTERNAL', 'a bug in taskd: see the server log');
   const retryAfter = String(Math.max(1, Math.ceil(error.retryAfterMs / 1_000)));

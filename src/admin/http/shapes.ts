@@ -397,3 +397,8 @@ export const forcedErasure: z.ZodOptional<z.ZodBoolean> = z
   .describe(
     'True: also erase the runs that have not undone their steps after 10 s. Default: leave them, and answer 409',
   );
+
+export const withUndoIncomplete: z.ZodOptional<z.ZodBoolean> = z
+  .boolean()
+  .optional()
+  .describe('True: also erase the runs that have ended with "isUndoIncomplete". Default: leave them, and answer 409');

@@ -126,12 +126,12 @@ export class LargePayloads {
     return loaded.bytes;
   }
 
-  /** Yields the first `bytesMax` bytes of an artifact in parts. Yields nothing if it is no longer stored. */
-  async *parts(app: string, digest: string, bytesMax: number, limitMs: number): AsyncGenerator<Uint8Array> {
+  /** Yields an artifact in parts. Yields nothing if it is no longer stored. */
+  async *parts(app: string, digest: string, limitMs: number): AsyncGenerator<Uint8Array> {
     try {
       const transfers = this.#transfers.within(limitMs);
       const info = await transfers.stat(app, parseDigest(digest));
-      yield* transfers.read(app, info, 0, Math.min(info.size, bytesMax));
+      yield* transfers.read(app, info, 0, info.size);
     } catch (error) {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.INVALID)) throw error;
     }

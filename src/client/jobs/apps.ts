@@ -1,5 +1,5 @@
 import { type AbortOptions, abortable } from '../../base/abortable.js';
-import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
 import { checkBoolean, checkInteger } from '../../base/option-values.js';
 import { checkOptions, type OptionNames } from '../../base/options.js';
@@ -46,6 +46,8 @@ export interface RemoveAppOptions {
   readonly erase?: boolean | undefined;
   /** True: the runs end at once, and don't undo their steps. Default: false. */
   readonly force?: boolean | undefined;
+  /** With `erase`: as in `runs.erase`. Default: if a run has `isUndoIncomplete`, the app stays, and the call rejects. */
+  readonly withUndoIncomplete?: boolean | undefined;
 }
 
 /** What `apps.wipe` returns. */
@@ -55,7 +57,7 @@ export interface Wiped {
 }
 
 const retentionNames: OptionNames<Retention & VersionCheck> = { succeededMs: true, failedMs: true, ...versionNames };
-const removeNames: OptionNames<RemoveAppOptions> = { erase: true, force: true };
+const removeNames: OptionNames<RemoveAppOptions> = { erase: true, force: true, withUndoIncomplete: true };
 
 /** An app as `apps.list` returns it: its name, and the shards that store its jobs and runs. */
 export interface AppPlacement {
@@ -342,9 +344,12 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
   remove(appName: string, options?: RemoveAppOptions): Promise<void>;
   async remove(appName: string, options: RemoveAppOptions = {}): Promise<unknown> {
     checkOptions(options, 'apps.remove', removeNames);
-    const { erase = false, force = false } = options;
+    const { erase = false, force = false, withUndoIncomplete } = options;
     checkBoolean(erase, 'erase');
     checkBoolean(force, 'force');
+    checkBoolean(withUndoIncomplete, 'withUndoIncomplete');
+    if (withUndoIncomplete && !erase)
+      throw invalid('withUndoIncomplete is an option of an erasure: omit it, or give erase');
     let stopped: Erased | undefined;
     const what = erase ? 'the erasure of the app' : 'the deletion of the app';
     const deletedAt = new Map<number, number>();
@@ -358,11 +363,12 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
       const extras = await Promise.all(
         extraShards.map((shard) => this.#schedulers.locateIn(appName, shard, { deadline })),
       );
-      if (erase && !force) {
-        const wait = async (eraser: RunEraser): Promise<void> => {
-          if (await eraser.awaitUndoingsOf(appName)) deadline.renew();
+      if (erase) {
+        const prepare = async (eraser: RunEraser): Promise<void> => {
+          if (!force && (await eraser.awaitUndoingsOf(appName))) deadline.renew();
+          await eraser.findNotUndoneOf(appName, deadline);
         };
-        stopped = completed(await this.#runs.erasing(wait));
+        stopped = completed(await this.#runs.erasing(prepare, { withUndoIncomplete }));
       }
       await this.#setGroups(appName, automaticGroups, deadline);
       // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
@@ -372,7 +378,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
         // Reading all unfinished runs takes long, so a plain removal does it only if the shard finds an undoing at stake.
         const { stored } = await remove().catch(async (error: unknown) => {
           if (erase || !isTaskdError(error, ErrorCode.CONFLICT)) throw error;
-          completed(await this.#runs.erasing((eraser) => eraser.cancelRunsOf(appName)), 'the removal is not complete');
+          completed(await this.#runs.erasing((eraser) => eraser.cancelRunsOf(appName)), 'the removal');
           deadline.renew();
           return remove();
         });
@@ -381,7 +387,10 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
       }
     });
     if (!erase) return undefined;
-    const rest = await this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName, deletedAt), { force });
+    const rest = await this.#runs.erasing((eraser) => eraser.eraseChildrenOf(appName, deletedAt), {
+      force,
+      withUndoIncomplete,
+    });
     return completed({
       ...rest,
       undoIncomplete: [...new Set([...(stopped?.undoIncomplete ?? []), ...rest.undoIncomplete])],

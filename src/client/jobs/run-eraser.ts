@@ -4,7 +4,8 @@
  * 1. Find the descendants, and check the right and the replay rules in all their apps and shards. Nothing has changed yet.
  * 2. Cancel the runs that have begun, and wait a limited time while they compensate. Find the descendants again.
  * 3. Erase the descendants, then the runs. If that is interrupted, the same selector still leads to what is left.
- *    Without `force`, spare each tree in which a run still undoes its steps.
+ *    Without `force`, spare each tree in which a run still undoes its steps. Without `withUndoIncomplete`, spare each
+ *    tree in which a run has ended with an incomplete undoing.
  * 4. Erase the children that unfinished runs have created since they were last looked for.
  * 5. Ask the runs that were still at work whether the erasure has cut their undoing off.
  *
@@ -18,7 +19,7 @@ import { needing } from '../../link/needed-right.js';
 import { type App, appFields } from '../../link/schedulers.js';
 import { erasedRunsMax } from '../../model/erasure.js';
 import type { Erased } from '../../model/generated/answers/outcomes.js';
-import { type Run, runStates } from '../../model/run.js';
+import { deadStates, finalStates, type Run, runStates } from '../../model/run.js';
 import { parentsMax } from '../../model/run-filter.js';
 import { formatRunId, parseRunId } from '../../model/run-id.js';
 import { taskd } from '../../net/wire/generated/messages.js';
@@ -26,9 +27,11 @@ import { appSettings } from '../../net/wire/methods.js';
 import { pageSize } from '../../runtime/paging.js';
 import { elapse } from '../../runtime/waiting.js';
 import { ErasedTree, formerIds, isUnfinished, type Target, targetOf } from './erased-tree.js';
+import { checkComplete } from './incomplete-error.js';
 import type { OwnRuns } from './own-runs.js';
 import { runFilterOf } from './run-conditions.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
+import { withReplay } from './run-replays.js';
 import { foundRunOf, searchPages } from './search-pages.js';
 import type { ShardLog } from './shard-log.js';
 
@@ -40,7 +43,6 @@ const pollMsMin = 20;
 const pollMsMax = 1_000;
 /** Maximum number of runs that are read at the same time. */
 const readsMax = 200;
-const namedRunsMax = 100;
 
 /** The options of `runs.erase`. */
 export interface EraseOptions {
@@ -49,26 +51,26 @@ export interface EraseOptions {
    * call leaves that run, and rejects with CONFLICT.
    */
   readonly force?: boolean | undefined;
+  /**
+   * True: a run that has ended with `isUndoIncomplete` is erased too, and with it the record of what is left to undo. Default,
+   * also with `force`: the call leaves that run, and rejects with CONFLICT.
+   */
+  readonly withUndoIncomplete?: boolean | undefined;
 }
 
 /** What an erasure has done so far. @internal */
 export interface ErasureOutcome extends Erased {
-  /** The runs that were spared, because they still undo their steps, or do that for a caller. */
+  /** See `Gaps`. */
   readonly undoing: readonly string[];
+  readonly notUndone: readonly string[];
+  /** The selected runs that were left because of these. */
+  readonly spared: readonly string[];
 }
 
-/** Throws CONFLICT if the erasure has spared runs. @internal */
-export function completed({ undoing, undoIncomplete }: ErasureOutcome, what = 'the erasure is not complete'): Erased {
-  if (undoing.length === 0) return { undoIncomplete };
-  // A later erasure no longer selects these.
-  const note = undoIncomplete.length === 0 ? '' : `. Erased with an incomplete undoing: ${namedRuns(undoIncomplete)}`;
-  const problem = `${what}, because it would cut off the undoing of ${namedRuns(undoing)}`;
-  throw new TaskdError(ErrorCode.CONFLICT, `${problem}: repeat it later, or with force to skip that undoing${note}`);
-}
-
-function namedRuns(ids: readonly string[]): string {
-  const more = ids.length > namedRunsMax ? ` and ${ids.length - namedRunsMax} more` : '';
-  return ids.slice(0, namedRunsMax).join(', ') + more;
+/** Throws an `IncompleteError` if the erasure has spared runs. @internal */
+export function completed(outcome: ErasureOutcome, what = 'the erasure'): Erased {
+  checkComplete(what, outcome);
+  return { undoIncomplete: outcome.undoIncomplete };
 }
 
 type Read = () => Promise<readonly Target[]>;
@@ -77,23 +79,36 @@ type Claim = (roots: readonly Target[]) => Promise<void>;
 /** One erasure, for the length of one call or one step of a bulk action. @internal */
 export class RunEraser {
   readonly deadline: Deadline;
-  /** See `Erased`. */
-  readonly undoIncomplete: Set<string> = new Set<string>();
-  /** See `ErasureOutcome`. */
-  readonly undoing: Set<string> = new Set<string>();
+  readonly #undoIncomplete = new Set<string>();
+  readonly #undoing = new Set<string>();
+  readonly #notUndone = new Set<string>();
+  /** The runs with `isUndoIncomplete` whose replays have finished the undoing. */
+  readonly #undone = new Set<string>();
+  readonly #spared = new Set<string>();
   readonly #isForced: boolean;
+  readonly #withUndoIncomplete: boolean;
   readonly #sources: RunSources;
   readonly #log: ShardLog;
   readonly #own: OwnRuns;
   /** The shards in which this erasure may write, by shard and app. */
   readonly #places = new Map<string, App>();
 
-  constructor(sources: RunSources, log: ShardLog, own: OwnRuns, { force = false }: EraseOptions) {
-    this.#isForced = force;
+  constructor(sources: RunSources, log: ShardLog, own: OwnRuns, options: EraseOptions) {
+    this.#isForced = options.force === true;
+    this.#withUndoIncomplete = options.withUndoIncomplete === true;
     this.deadline = sources.schedulers.changeDeadline();
     this.#sources = sources;
     this.#log = log;
     this.#own = own;
+  }
+
+  get outcome(): ErasureOutcome {
+    return {
+      undoIncomplete: [...this.#undoIncomplete],
+      undoing: [...this.#undoing],
+      notUndone: [...this.#notUndone],
+      spared: [...this.#spared],
+    };
   }
 
   /** Finds a run, also an expired one that has a kept descendant. Otherwise rejects with NOT_FOUND. */
@@ -119,11 +134,10 @@ export class RunEraser {
   }
 
   /**
-   * `read` returns the runs to erase, in their current state. It is called again while they compensate. Resolves with the
-   * number of those that are spared. `claim` gets the runs that are about to be stopped, before anything has changed.
-   * It may cancel them, and `read` may then leave some out.
+   * `read` returns the runs to erase, in their current state. It is called again while they compensate. `claim` gets the
+   * runs that are about to be stopped, before anything has changed. It may cancel them, and `read` may then leave some out.
    */
-  async erase(read: Read, claim?: Claim): Promise<number> {
+  async erase(read: Read, claim?: Claim): Promise<void> {
     if (claim !== undefined) {
       const tree = await this.#look(read);
       const serving = await this.#servingUndoings(tree);
@@ -139,13 +153,13 @@ export class RunEraser {
     }
   }
 
-  async #erase(read: Read, mayHaveBegun: (run: Target) => boolean): Promise<number> {
+  async #erase(read: Read, mayHaveBegun: (run: Target) => boolean): Promise<void> {
     const first = await this.#look(read);
     const serving = await this.#servingUndoings(first);
     const mustWait = serving.size > 0 || first.unfinished.some(mayHaveBegun);
     const tree = mustWait ? await this.#stop(first, () => this.#look(read), serving, mayHaveBegun) : first;
 
-    const undoing = this.#spare(tree, serving);
+    const undoing = this.#spare(tree, serving).concat(await this.#spareNotUndone(tree.runs.concat(tree.descendants)));
     // An undoing needs the runs below it, and a later erasure finds it by the runs above it.
     const tops = tree.topsOf(undoing);
     const spared = new Set(tops.concat(await this.#descendants(tops)).flatMap((run) => [run.id, ...formerIds(run)]));
@@ -165,13 +179,31 @@ export class RunEraser {
       parents = late.filter(isUnfinished);
     }
     await this.#noteUndoings([...erased.values()]);
-    return tree.runs.length - runs.length;
+    for (const run of tree.runs) if (!isErased(run)) this.#spared.add(run.id);
   }
 
   #spare({ unfinished }: ErasedTree, serving: ReadonlySet<string>): Target[] {
     const undoing = this.#isForced ? [] : unfinished.filter((run) => run.mayUndo || serving.has(run.id));
-    for (const { id } of undoing) this.undoing.add(id);
+    for (const { id } of undoing) this.#undoing.add(id);
     return undoing;
+  }
+
+  /** The steps of such a run are the only record of the effects that remain. */
+  async #spareNotUndone(runs: readonly Target[]): Promise<Target[]> {
+    const flagged = this.#withUndoIncomplete ? [] : runs.filter((run) => run.isUndoIncomplete && !run.isErased);
+    const check = async ({ id, state }: Target): Promise<void> => {
+      if (!deadStates.includes(state)) return void this.#notUndone.add(id);
+      // A dead letter keeps its flag when a replay finishes the undoing.
+      const dead = await unlessNotFound(new RunLookup(this.#sources, id).find(this.deadline));
+      const run = dead && (await withReplay(this.#sources, dead));
+      (run?.isUndoIncomplete ? this.#notUndone : this.#undone).add(id);
+    };
+    const size = pageSize(this.#sources.schedulers, readsMax);
+    for (let from = 0; from < flagged.length; from += size) {
+      this.deadline.renew();
+      await Promise.all(flagged.slice(from, from + size).map(check));
+    }
+    return flagged.filter(({ id }) => this.#notUndone.has(id));
   }
 
   async #look(read: Read): Promise<ErasedTree> {
@@ -249,6 +281,21 @@ export class RunEraser {
     return isAtStake;
   }
 
+  /**
+   * Call this before an app's runs are erased at once, which can spare none. The outcome has those that must stay. Each
+   * page that another follows renews `deadline`, the time limit of the app's removal.
+   */
+  async findNotUndoneOf(app: string, deadline: Deadline): Promise<void> {
+    if (this.#withUndoIncomplete) return;
+    const filter = runFilterOf({ app, states: [...finalStates], withErased: false });
+    for await (const { runs, next } of searchPages(this.#sources, { filter }, deadline)) {
+      await this.#spareNotUndone(
+        runs.flatMap((each) => (each.run!.isUndoIncomplete ? targetOf(foundRunOf(each)) : [])),
+      );
+      if (next === undefined) return;
+    }
+  }
+
   /** Only cancels the unfinished runs of an app, and waits for them as an erasure does. */
   async cancelRunsOf(app: string): Promise<void> {
     const look = async (): Promise<ErasedTree> => new ErasedTree(await this.#unfinishedOf(app), []);
@@ -268,7 +315,8 @@ export class RunEraser {
 
   /** `erased` has the runs as they were before their erasure. */
   async #noteUndoings(erased: readonly Target[]): Promise<void> {
-    for (const { id, isUndoIncomplete } of erased) if (isUndoIncomplete) this.undoIncomplete.add(id);
+    for (const { id, isUndoIncomplete } of erased)
+      if (isUndoIncomplete && !this.#undone.has(id)) this.#undoIncomplete.add(id);
     const atWork = erased.filter((run) => isUnfinished(run) && run.hasBegun);
     const size = pageSize(this.#sources.schedulers, readsMax);
     const read = (id: string): Promise<Run | undefined> =>
@@ -276,7 +324,7 @@ export class RunEraser {
     for (let from = 0; from < atWork.length; from += size) {
       this.deadline.renew();
       const runs = await Promise.all(atWork.slice(from, from + size).map(({ id }) => read(id)));
-      for (const run of runs) if (run?.isUndoIncomplete) this.undoIncomplete.add(run.id);
+      for (const run of runs) if (run?.isUndoIncomplete) this.#undoIncomplete.add(run.id);
     }
   }
 
@@ -295,7 +343,7 @@ export class RunEraser {
     const ancestorsFrom = await this.#ancestorsFrom(app, deletedAt.keys());
     const lateCallers = new Set<string>();
     await this.#eraseChildrenOfSome(app, ({ id, caller, isErased, isUndoIncomplete }) => {
-      if (isErased && isUndoIncomplete) this.undoIncomplete.add(id);
+      if (isErased && isUndoIncomplete) this.#undoIncomplete.add(id);
       if (!isErased && caller !== undefined && isBelow(deletedAt, caller)) lateCallers.add(caller);
       return isBelow(ancestorsFrom, id);
     });

@@ -93,6 +93,7 @@ import { Signals } from './signals.js';
 import { checkManyRuns, submitMany } from './submit-many.js';
 import { allStored } from './submit-outcomes.js';
 import { Submitter } from './submitter.js';
+import { unpreparedRuns } from './unprepared-runs.js';
 
 interface ByHand {
   /**
@@ -222,7 +223,7 @@ const {
 } = submissionNames;
 const submitRemedy = 'put all settings into the second argument, such as { processor, arguments, delayMs }';
 
-const eraseNames: OptionNames<EraseOptions> = { force: true };
+const eraseNames: OptionNames<EraseOptions> = { force: true, withUndoIncomplete: true };
 const mapNames: OptionNames<MapOptions> = { ...sharedNames, items: true };
 
 /** A submission for one of the processors `P`, with the arguments of that processor. */
@@ -490,6 +491,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     }
   }
 
+  /** See unprepared-runs.ts. @internal */
+  unprepared(filter: taskd.RunFilter.$Properties): Promise<Map<string, string>> {
+    return unpreparedRuns(this.#sources, filter);
+  }
+
   /** See other-apps.ts. @internal */
   otherAppsWith(filter: taskd.RunFilter.$Properties): Promise<string[]> {
     return otherAppsWith(this.#sources, filter);
@@ -594,6 +600,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    *
    * An unfinished run is cancelled first, and the call waits for up to 10 s while it undoes its steps. If a run needs
    * longer, the call erases nothing, and rejects with CONFLICT, which names that run. Repeat it later, or give `force`.
+   * It also rejects if one of the runs has `isUndoIncomplete`, unless you give `withUndoIncomplete`. See `IncompleteError`.
    *
    * The token needs `manage` for the app of the run and for those of its children. If the call
    * fails, repeat it. If the run has expired, this erases the descendants that are still kept. Rejects with NOT_FOUND if
@@ -601,6 +608,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    */
   async erase(id: string, options: EraseOptions = {}): Promise<Erased> {
     checkOptions(options, 'runs.erase', eraseNames);
+    checkBoolean(options.withUndoIncomplete, 'withUndoIncomplete');
     checkBoolean(options.force, 'force');
     return completed(await this.erasing((eraser) => eraser.erase(() => eraser.findWithFirst(id)), options));
   }
@@ -626,7 +634,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async erasing(use: (eraser: RunEraser) => Promise<unknown>, options: EraseOptions = {}): Promise<ErasureOutcome> {
     const eraser = new RunEraser(this.#sources, this.#log, this.#own, options);
     await this.#schedulers.command(use(eraser).catch((error) => Promise.reject(eraser.deadline.outcomeOf(error))));
-    return { undoIncomplete: [...eraser.undoIncomplete], undoing: [...eraser.undoing] };
+    return eraser.outcome;
   }
 
   /**

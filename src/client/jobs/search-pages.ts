@@ -43,7 +43,7 @@ export async function* searchPages(
   { filter: given, before: start, countMax = historyPageMax, withPayloads = false, signal }: SearchQuery,
   deadline: Deadline = schedulers.queryDeadline(),
 ): AsyncGenerator<MergedPage, void, undefined> {
-  const filter = given.text ? { ...given, withCandidates: true } : given;
+  const filter = given.text ? { ...given, withCandidates: true, wholeText: true } : given;
   const merge = new SearchMerge(positionOf, start);
   let jobsTopicId = 0;
   let hasHidden = false;

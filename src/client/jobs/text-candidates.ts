@@ -2,7 +2,6 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { callDeadlineMs } from '../../link/schedulers.js';
-import { historyTextBytesMax } from '../../model/history-limits.js';
 import { payloadArtifacts, TextSearch } from '../../model/text-search.js';
 import type { taskd } from '../../net/wire/generated/messages.js';
 import type { LargePayloads } from '../artifacts/large-payloads.js';
@@ -16,23 +15,22 @@ const overlapBytes = 4_096;
 export async function matchingRuns<R extends Pick<taskd.FoundRun, 'run' | 'isCandidate'>>(
   payloads: LargePayloads,
   runs: readonly R[],
-  { text, wholeText }: Pick<taskd.RunFilter.$Properties, 'text' | 'wholeText'>,
+  { text, isForErasure }: Pick<taskd.RunFilter.$Properties, 'text' | 'isForErasure'>,
   signal?: AbortSignal,
 ): Promise<readonly R[]> {
   const candidates = runs.filter((each) => each.isCandidate);
   if (candidates.length === 0) return runs;
   const search = new TextSearch(text!);
-  const bytesMax = wholeText ? Number.POSITIVE_INFINITY : historyTextBytesMax;
   const isIn = async (app: string, digest: string): Promise<boolean> => {
     let bytes = Buffer.alloc(0);
     try {
-      for await (const part of payloads.parts(app, digest, bytesMax, callDeadlineMs)) {
+      for await (const part of payloads.parts(app, digest, callDeadlineMs)) {
         bytes = Buffer.concat([bytes.subarray(-overlapBytes), part]);
         if (search.isIn(bytes)) return true;
       }
     } catch (error) {
       // One damaged artifact must not stop all searches. But an erasure must not pass over it in silence.
-      if (wholeText || !isTaskdError(error, ErrorCode.DATA_LOSS)) throw error;
+      if (isForErasure || !isTaskdError(error, ErrorCode.DATA_LOSS)) throw error;
     }
     return false;
   };

@@ -23,7 +23,7 @@ export const runConditions: Answer = {
     processor: { ...text, type: 'P', help: 'Only runs of this processor', inLibrary: 'With a task map, it also gives `value` its type.' },
     job: { ...text, help: 'Only runs of this job' },
     text: { ...text,
-      help: 'Part of the id, job, processor, error, arguments or result, in any case. JSON matches as it is stored, with its strings unescaped, and indented. An erasure searches whole fields. Everything else searches the first 1,024 bytes of each' },
+      help: 'Part of the id, job, processor, error, arguments or result, in any case. JSON matches as it is stored, with its strings unescaped, and indented. Each field is searched whole' },
     parent: { ...text, help: 'Only the children and parts of the run with this id' },
     worker: { ...text, help: 'Only runs that the worker with this id has, or had last' },
     failure: { ...text, help: 'Only the runs of the group of failures with this id: dead letters, and runs that wait for a retry',

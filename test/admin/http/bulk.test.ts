@@ -1,10 +1,11 @@
+import { formatCounted } from '../../../src/admin/http/counted-field.js';
 import { nowMs } from '../../support/fake-control-client.js';
 import t from '../../support/tap.js';
 import { ask, iso, testRows } from './route-rig.js';
 
 const request = 'POST /apps/shop/bulk/runs';
 const ids = Array.from({ length: 30 }, (_, i) => `1:${i}`);
-const selection = (done: number) => ({ ids, lastDiedMs: 70, apply: async () => ({ total: 30, done, skipped: 3 }) });
+const selection = (done: number) => ({ ids, apply: async () => ({ total: 30, done, skipped: 3 }) });
 const common = { request, now: () => nowMs, fakes: { 'runs.list': [], 'bulk.runs': selection(5) } };
 
 const pinned = (givenMs: number | undefined, createdMs: number, untilMs: number) => ({
@@ -28,20 +29,20 @@ const filter = { states: ['DEAD'], job: 'j', processor: 'p', key: 'k', labels: {
 const runs = { action: 'purge', ...filter, ...pace, since: iso(1), until: iso(2), diedUntil: iso(90) };
 const jobs = { action: 'pause', name: 'a*', processor: 'p', ...pace };
 const counts = { matched: 30, sample: ids.slice(0, 20), done: 5, skipped: 3, remaining: 22 };
+const counted = (kind: 'jobs' | 'runs') => ({ counted: formatCounted(kind, { ids, missedTasks: [] }) });
 testRows('the next step has the same filter and pace, and is no dry run', common, [
   {
     body: { ...runs, dryRun: true },
     sent: { 'bulk.runs': ['shop', 'purge', { ...filter, sinceMs: 1, untilMs: 2, diedUntilMs: 90 }] },
-    json: { ...counts, next: runs },
+    json: { ...counts, next: { ...runs, ...counted('runs') } },
   },
-  { body: { ...runs, failure: 'f' }, json: { ...counts, next: { ...runs, failure: 'f', diedUntil: iso(71) } } },
   { body: runs, fakes: { 'bulk.runs': selection(27) }, json: { ...counts, done: 27, remaining: 0, next: null } },
   { body: { action: 'cancel', states: null }, sent: { 'bulk.runs': ['shop', 'cancel', { untilMs: nowMs }] } },
   {
     request: 'POST /apps/shop/bulk/jobs',
     body: jobs,
     fakes: { 'bulk.jobs': selection(5) },
-    json: { ...counts, next: jobs },
+    json: { ...counts, next: { ...jobs, ...counted('jobs') } },
   },
 ]);
 

@@ -34,8 +34,8 @@ t.test('a split app has one group for all its shards, which only its own tokens 
   const step = async (body: object) => (await server.ask('POST', '/apps/shop/bulk/runs', { headers, body })).body;
   const { next } = await step({ action: 'replay', failure: body.groups[0].id, dryRun: true });
   t.equal((await step({ ...next, dryRun: true })).matched, ids.length);
-  const diedUntil = new Date(Date.parse(next.diedUntil) - 1).toISOString();
-  t.ok((await step({ ...next, diedUntil, dryRun: true })).matched < ids.length, 'the time of death is pinned');
+  const diedUntil = new Date((await client.runs.get(ids.at(-1)!)).endedMs).toISOString();
+  t.ok((await step({ ...next, diedUntil, dryRun: true })).matched < ids.length, 'the time of death is a condition');
 
   t.match((await get('/failures', other)).body, { groups: [], total: 0 });
   t.equal((await get('/failures?app=shop', other)).status, 403);

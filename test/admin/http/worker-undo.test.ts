@@ -223,7 +223,12 @@ t.test('an erasure is answered with the runs whose undoing it has cut off', asyn
   await post('reports', { error: 'the worker gives up' });
   await client.runs.result(id);
   t.match((await ask('GET', '/apps/erased/processors')).body.processors, [{ undoIncomplete: [id] }]);
-  const bulk = await ask('POST', '/apps/erased/bulk/runs', { body: { action: 'erase', processor: 'p' } });
+  const body = { action: 'erase', processor: 'p' };
+  const left = { status: 409, body: { error: { code: 'CONFLICT', left: [id] } } };
+  t.match(await ask('POST', '/apps/erased/bulk/runs', { body }), left);
+  t.match(await ask('POST', `/runs/${id}/erase`), left);
+  t.match(await ask('DELETE', '/apps/erased?erase=true'), left);
+  const bulk = await ask('POST', '/apps/erased/bulk/runs', { body: { ...body, withUndoIncomplete: true } });
   t.same(bulk.body.undoIncomplete, [id]);
   const answer = { status: 200, body: { undoIncomplete: [id] } };
   const headers = { prefer: 'wait=5, return=representation' };

@@ -114,9 +114,10 @@ t.test('remove ends the split, deletes in the home shard last, and erases only o
     client.runs.erasing = async (use) => {
       await use({
         awaitUndoingsOf: async () => {},
+        findNotUndoneOf: async () => {},
         eraseChildrenOf: async (app: string) => parents.push(app),
       } as never);
-      return { undoIncomplete: [], undoing: [] };
+      return { undoIncomplete: [], undoing: [], notUndone: [], spared: [] };
     };
     await client.apps.remove('shop', options);
     const shards = [4, 5, 3];

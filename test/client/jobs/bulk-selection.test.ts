@@ -39,7 +39,6 @@ function rig(items: object[], errors: Record<string, Error> = {}): Rig {
   const eraser = {
     erase: async (targets: () => Promise<Run[]>) => {
       changes.push((await targets()).map(({ id, state }) => `${id} ${state}`));
-      return 0;
     },
     eraseRemovedJobs: change('eraseRemovedJobs'),
   };
@@ -51,8 +50,9 @@ function rig(items: object[], errors: Record<string, Error> = {}): Rig {
   };
   const runs = {
     matching: (search: object) => [find(search)],
+    unprepared: async () => new Map(),
     otherAppsWith: async () => [],
-    cancelIn: change('cancel'),
+    cancelIn: (...args: unknown[]) => change('cancel')(...args).then(() => ({ state: 'CANCELLED' })),
     changeInPhase: (action: string, { id }: Run) => change(action)(id),
     erasing: async (use: (eraser: object) => unknown) => {
       await use(eraser);
@@ -93,7 +93,7 @@ t.test('an action selects only the jobs that it would change', async (t) => {
     await (await bulk.jobs('shop', action)).apply();
     t.same(
       changes,
-      names.map((name) => [action, 'shop', name]),
+      names.map((name) => [action, 'shop', name, ...(action === 'remove' ? [{ expectedVersion: undefined }] : [])]),
     );
   }
 });
@@ -107,18 +107,14 @@ t.test(
       { endedMs: 60, caller: '0' },
       { endedMs: 99, isErased: true },
     ]);
-    const rows: [RunAction, RunSelector, ids: string, lastDiedMs: number][] = [
-      ['purge', {}, '012', 70],
-      ['replay', {}, '02', 70],
-      ['cancel', {}, '02', 70],
-      ['purge', { diedUntilMs: 70 }, '02', 60],
+    const rows: [RunAction, RunSelector, ids: string][] = [
+      ['purge', {}, '012'],
+      ['replay', {}, '02'],
+      ['cancel', {}, '02'],
+      ['purge', { diedUntilMs: 70 }, '02'],
     ];
-    for (const [action, selector, ids, lastDiedMs] of rows) {
-      t.match(
-        await bulk.runs('shop', action, selector),
-        { ids: [...ids], lastDiedMs },
-        JSON.stringify([action, selector]),
-      );
+    for (const [action, selector, ids] of rows) {
+      t.match(await bulk.runs('shop', action, selector), { ids: [...ids] }, JSON.stringify([action, selector]));
     }
   },
 );

@@ -74,10 +74,10 @@ t.test('a selection can be repeated without the older runs that have died since'
     const { id } = await client.runs.submit('a', { processor: 'early' });
     await worker({ early: fail });
     await elapse(1_000);
-    const { lastDiedMs } = await client.bulk.runs('a', 'replay');
+    const { endedMs } = await client.runs.get(id);
     await worker({ late: fail });
     await elapse(1_000);
     t.equal((await client.bulk.runs('a', 'replay')).ids.length, 2);
-    t.same((await client.bulk.runs('a', 'replay', { diedUntilMs: lastDiedMs! + 1 })).ids, [id]);
+    t.same((await client.bulk.runs('a', 'replay', { diedUntilMs: endedMs + 1 })).ids, [id]);
   }),
 );

@@ -30,20 +30,24 @@ async function endedRuns({ client, worker, elapse }: Stage, shapes: readonly Sha
 }
 
 for (const [where, options] of Object.entries(servers)) {
-  t.test(`a search reads the start of large arguments and results in the ${where}`, (t) =>
+  t.test(`a search, a count and a bulk action read all of large arguments and results in the ${where}`, (t) =>
     onStage(async (stage) => {
-      const { runs } = stage.client;
+      const { runs, bulk } = stage.client;
       const { ids } = await endedRuns(stage, [
         [900, 2_000],
-        [900, 70_000],
-        [2_000, 70_000],
+        [2_000, 3_000],
+        [20_000, 30_000],
+        [69_000, 70_000],
       ]);
-      const expected = ids.slice(0, 4).reverse();
+      const expected = ids.toReversed();
       const conditions = { app: 'a', text: 'ZOË miller' };
       const idsOf = async (found: AsyncIterable<{ id: string }>) => (await listed(found)).map(({ id }) => id);
       t.same(await idsOf(runs.search(conditions)), expected);
-      t.equal((await runs.count(conditions)).total, 4);
+      t.equal((await runs.count(conditions)).total, 8);
       if (where === 'history') t.same(await idsOf(runs.history(conditions)), expected);
+      for (const at of [2_000, 100_000])
+        await runs.submit('a', { processor: 'absent', arguments: textOf([at, at + 100]) });
+      t.equal((await bulk.runs('a', 'cancel', conditions)).ids.length, 2, 'also among waiting runs');
     }, options),
   );
 

@@ -261,6 +261,7 @@ function cluster(count: number, children: taskd.ISearchRunsResponse, more: Recor
     'scheduler.listApps': () => ({ usedShards: [3] }),
     'scheduler.searchRuns': ({ filter, before, countMax }: taskd.SearchRunsRequest) => {
       if (filter!.parents!.length > 0) return children;
+      if (filter!.onlyUnprepared) return {};
       const untilMs = Math.min(before?.createdMs ?? count + 1, filter!.untilMs ?? count + 1);
       const rest = runs.filter(({ createdMs }) => createdMs < untilMs && createdMs >= (filter!.sinceMs ?? 0));
       const page = rest.slice(0, countMax).map((run) => ({ run: { ...run, links: { key: run.key } } }));

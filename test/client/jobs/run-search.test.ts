@@ -144,7 +144,7 @@ t.test('all shards and the history get the whole filter on every page', async (t
   await listed(runs.search({ ...texts, ...times, states: ['READY', 'REFUSED'], parent: '5:6' }));
   const states = [taskd.RunState.READY, taskd.RunState.REFUSED];
   const filter = { ...texts, sinceMs, untilMs: sinceMs + 1, states, parents: [{ shard: 5, run: 6 }] };
-  const same = { filter: { ...filter, withCandidates: true }, countMax: 250, withPayloads: true };
+  const same = { filter: { ...filter, withCandidates: true, wholeText: true }, countMax: 250, withPayloads: true };
   const home = { ...same, shard: 3, jobsTopicId: 9 };
   t.same(requests('scheduler.searchRuns'), [home, { ...home, shard: 4 }, { ...home, before: next }]);
   t.same(requests('history.searchRuns'), [same, { ...same, before: next }]);

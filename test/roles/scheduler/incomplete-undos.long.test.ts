@@ -153,7 +153,7 @@ t.test('the history keeps the flag, also in an erased copy', async (t) => {
     await client.runs.cancel(id, { force: true });
     await stage.elapse(10_000);
     t.match((await client.runs.historyPage()).runs, [{ id, isUndoIncomplete: true }]);
-    await client.runs.erase(id);
+    await client.runs.erase(id, { withUndoIncomplete: true });
     t.match((await client.runs.historyPage()).runs, [{ id, isUndoIncomplete: true, isErased: true }]);
   });
 });

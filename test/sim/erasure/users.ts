@@ -190,18 +190,27 @@ export class Users {
     const order = candidates.at(-1 - random.below(random.below(2) === 0 ? 3 : candidates.length || 1));
     const force = random.below(2) === 0;
     if (order !== undefined && random.below(3) > 0) {
-      return { orders: [order], count: 'erased runs', erase: ({ runs }) => runs.erase(order.id!, { force }) };
+      return {
+        orders: [order],
+        count: 'erased runs',
+        erase: ({ runs }) => runs.erase(order.id!, { force, withUndoIncomplete: true }),
+      };
     }
     if (order?.app === 'trial') {
       this.#isTrialOpen = false;
       const orders = this.orders.filter(({ app }) => app === 'trial');
-      return { orders, count: 'erased apps', erase: ({ apps }) => apps.remove('trial', { erase: true, force }) };
+      return {
+        orders,
+        count: 'erased apps',
+        erase: ({ apps }) => apps.remove('trial', { erase: true, force, withUndoIncomplete: true }),
+      };
     }
     const [tenant = ''] = this.#tenants.splice(random.below(this.#tenants.length), 1, `tenant-${this.#tenantsCount++}`);
     return {
       orders: this.orders.filter((each) => each.tenant === tenant),
       count: 'erased tenants',
-      erase: async ({ bulk }) => (await bulk.runs('shop', 'erase', { labels: { tenant } })).apply({ force }),
+      erase: async ({ bulk }) =>
+        (await bulk.runs('shop', 'erase', { labels: { tenant } })).apply({ force, withUndoIncomplete: true }),
     };
   }
 

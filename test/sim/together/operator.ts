@@ -64,7 +64,7 @@ export class Operator extends User {
         ({ id }) => client.dead.purge(id),
       ),
       ...toRuns('erase', isFirst ? 2 : 8, isFirst ? busy : tops, async (run) => {
-        await client.runs.erase(run.id);
+        await client.runs.erase(run.id, { withUndoIncomplete: true });
         run.did.set('erase', ledger.nowMs);
         await onErased(run);
       }),

@@ -930,8 +930,7 @@ class RunSelector(TypedDict, total=False):
     """Only runs of this job."""
     text: str
     """Part of the id, job, processor, error, arguments or result, in any case. JSON matches as it is stored, with
-    its strings unescaped, and indented. An erasure searches whole fields. Everything else searches the first 1,024
-    bytes of each.
+    its strings unescaped, and indented. Each field is searched whole.
     """
     parent: str
     """Only the children and parts of the run with this id."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from collections.abc import Sequence
 from datetime import timedelta
 from email.utils import mktime_tz, parsedate_tz
 from typing import TYPE_CHECKING, Literal
@@ -37,6 +38,28 @@ class NotFound(TaskdError):
 
 class Conflict(TaskdError):
     """The state forbids the request: for example, the run has ended, or the job has another version."""
+
+
+class Incomplete(Conflict):
+    """An erasure or a bulk action has done what it could, but has left runs, or may have missed some.
+
+    The message names each cause, and what to do before you repeat the call. Only `bulk_runs` sets the counts.
+    """
+
+    left: Sequence[str] = ()
+    """The ids of the runs that were busy, still undo their steps, or have `is_undo_incomplete`."""
+    done: int = 0
+    """The number of runs that were changed."""
+    skipped: int = 0
+    """The number of runs to which the action no longer applied."""
+    remaining: int = 0
+    """The number of counted runs that are neither done nor skipped."""
+    unprepared_tasks: Sequence[str] = ()
+    """As in `BulkCount`."""
+    undo_incomplete: Sequence[str] = ()
+    """As in `BulkCount`."""
+    other_apps: Sequence[str] = ()
+    """As in `BulkCount`."""
 
 
 class Unavailable(TaskdError):

@@ -17,6 +17,7 @@ from ._error_copies import error_from
 from ._errors import (
     AskRejected,
     Conflict,
+    Incomplete,
     InvalidRequest,
     NotAllowed,
     NotFound,
@@ -75,6 +76,16 @@ def path_of(*segments: str) -> str:
 def error_of(status: int, code: str | None, message: str) -> TaskdError:
     error = _ERRORS.get(status, TaskdError)(message)
     error.code = code
+    return error
+
+
+def _incomplete_of(raw: dict[str, Any]) -> Incomplete:
+    error = Incomplete(raw["message"])
+    error.code, error.left = raw["code"], raw["left"]
+    error.done, error.skipped, error.remaining = (raw.get(name, 0) for name in ("done", "skipped", "remaining"))
+    error.unprepared_tasks = raw.get("unpreparedTasks", [])
+    error.undo_incomplete = raw.get("undoIncomplete", [])
+    error.other_apps = raw.get("otherApps", [])
     return error
 
 
@@ -151,6 +162,8 @@ class _Tries:
             message = f"{self._endpoint.address} has answered {response.status}, but not as taskd's API does"
         if code == "REJECTED":
             raise AskRejected(message, value["error"]["runId"]) from error_from(value["error"]["errorFields"])
+        if code == "CONFLICT" and "left" in value["error"]:
+            raise _incomplete_of(value["error"])
         raise error_of(response.status, code, message)
 
     def pause_after(self, error: TaskdError) -> float:

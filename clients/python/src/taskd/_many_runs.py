@@ -6,7 +6,7 @@ from typing import Any, Literal, TypeAlias
 from urllib.parse import quote, urlencode
 
 from ._answers import Erased, RunCount, RunSearch, RunSelector, erased_of, run_count_of
-from ._errors import InvalidRequest
+from ._errors import Incomplete, InvalidRequest
 from ._http import Request, path_of
 from ._lease import logger
 from ._model import Duration, Json, fields_of, milliseconds
@@ -90,8 +90,12 @@ def count_of(raw: Json) -> RunCount:
     return run_count_of(raw)
 
 
-def erase_run(run_id: str, *, force: bool) -> Request:
-    body = {"force": force} if force else None
+def _flags(**flags: bool) -> Json:
+    return {name: flag for name, flag in flags.items() if flag}
+
+
+def erase_run(run_id: str, *, force: bool, with_undo_incomplete: bool) -> Request:
+    body = _flags(force=force, withUndoIncomplete=with_undo_incomplete) or None
     return Request("POST", path_of("runs", run_id, "erase"), body, repeatable=True, held=_ERASE_SECONDS)
 
 
@@ -101,23 +105,30 @@ def erasure_of(raw: Json | None) -> Erased:
 
 
 def bulk_steps(
-    app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool, force: bool
+    app: str, action: BulkAction, selector: RunSelector, *, dry_run: bool, force: bool, with_undo_incomplete: bool
 ) -> Generator[Request, Any, BulkCount]:
     """Yields requests, whose answers must be sent in. Returns the number of runs."""
     path = path_of("apps", app, "bulk", "runs")
-    # The count fixes the time of the selection, which makes all later requests safe to repeat.
+    # The count fixes the selection, which makes all later requests safe to repeat.
     body = {
         "action": action,
         **_conditions(selector, RunSelector.__optional_keys__),
-        **({"force": force} if force else {}),
+        **_flags(force=force, withUndoIncomplete=with_undo_incomplete),
     }
     answer = yield Request("POST", path, {**body, "dryRun": True}, repeatable=True, held=_ERASE_SECONDS)
-    if action == "erase" and answer["next"] is None and body.keys() <= {"action", "job", "labels", "until", "force"}:
-        answer = {**answer, "next": body}  # No run matches, but the audit trail may have removed jobs that do.
     count: int = answer["matched"] if dry_run else 0
     incomplete: list[str] = []
+    skipped = 0
     while not dry_run and answer["next"] is not None:
-        answer = yield Request("POST", path, answer["next"], repeatable=True, held=_ERASE_SECONDS)
+        try:
+            answer = yield Request("POST", path, answer["next"], repeatable=True, held=_ERASE_SECONDS)
+        except Incomplete as error:
+            error.done += count
+            error.skipped += skipped
+            error.undo_incomplete = [*incomplete, *error.undo_incomplete]
+            error.args = (f"{error}. Done: {error.done}, skipped: {error.skipped}, remaining: {error.remaining}",)
+            raise
+        skipped += answer.get("skipped", 0)
         count += answer["done"]
         incomplete += answer.get("undoIncomplete", ())
     result = BulkCount(count)
@@ -141,9 +152,11 @@ def wipe_steps(app: str) -> Generator[Request, Any, list[str]]:
     return list(answer["left"])
 
 
-def remove_app(app: str, *, erase: bool, force: bool) -> Request:
+def remove_app(app: str, *, erase: bool, force: bool, with_undo_incomplete: bool) -> Request:
     path = path_of("apps", app)
-    query = "&".join(f"{name}=true" for name, is_set in (("erase", erase), ("force", force)) if is_set)
+    query = "&".join(
+        f"{name}=true" for name in _flags(erase=erase, force=force, withUndoIncomplete=with_undo_incomplete)
+    )
     return Request("DELETE", f"{path}?{query}" if query else path, repeatable=erase, held=_ERASE_SECONDS)
 
 

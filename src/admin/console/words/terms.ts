@@ -189,6 +189,11 @@ export const terms = {
   ],
   succeededMs: ['Keep succeeded and cancelled runs for', '成功和已取消的运行保留'],
   failedMs: ['Keep failed runs for', '失败的运行保留'],
+  eraseUndoIncomplete: [
+    'Also take runs whose undoing is incomplete. Nothing will then show which of their effects remain.',
+    '同时处理撤销未完成的运行。此后将无法得知它们的哪些效果仍然存在。',
+  ],
+  eraseNotUndone: ['Erase without the undoing', '不再撤销，直接擦除'],
   eraseForced: [
     'Skip undoings that are not finished. Their effects may remain, such as a charge without its refund.',
     '跳过尚未完成的撤销。其效果可能保留，例如已扣的款项不会退回。',

@@ -56,13 +56,20 @@ export const appSettingRoutes: readonly Route[] = [
     query: z.strictObject({
       erase: z.enum(['true', 'false']).optional().describe('Also erase all runs of the app'),
       force: z.enum(['true', 'false']).optional().describe("The runs don't undo their steps first"),
+      withUndoIncomplete: z
+        .enum(['true', 'false'])
+        .optional()
+        .describe('With "erase": also if runs have ended with "isUndoIncomplete". Default: answer 409'),
     }),
     status: 204,
     answer: erased,
     handle: async ({ client, path, query }) => {
-      const forced = query.force === 'true' ? { force: true } : {};
-      if (query.erase !== 'true') return client.apps.remove(path['app']!, { erase: false, ...forced });
-      return erasedBody(await client.apps.remove(path['app']!, { erase: true, ...forced }));
+      const given = {
+        ...(query.force === 'true' && { force: true }),
+        ...(query.withUndoIncomplete === 'true' && { withUndoIncomplete: true }),
+      };
+      if (query.erase !== 'true') return client.apps.remove(path['app']!, { erase: false, ...given });
+      return erasedBody(await client.apps.remove(path['app']!, { erase: true, ...given }));
     },
   }),
   route({

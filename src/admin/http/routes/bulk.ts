@@ -1,21 +1,33 @@
 /**
  * Bulk actions, split into steps of one request each. The server keeps no state between steps, so any server can handle
- * the next one. Each step repeats the search, and the items that were already changed no longer match.
+ * the next one. Each step repeats the search, and takes only the items that the first one has counted, and that remain.
  */
 
 import { z } from 'zod';
 import { definedFields } from '../../../base/options.js';
-import { checkErasable, jobActions, runActions, type Selection, verbFor } from '../../../client/jobs/bulk.js';
+import {
+  type ApplyOptions,
+  type BulkProgress,
+  type Counted,
+  checkErasable,
+  jobActions,
+  runActions,
+  type Selection,
+  verbFor,
+} from '../../../client/jobs/bulk.js';
+import { IncompleteError } from '../../../client/jobs/incomplete-error.js';
 import { needing } from '../../../link/needed-right.js';
 import { bulkProgress } from '../../../model/answers/outcomes.js';
 import { pageMs } from '../../../runtime/paging.js';
 import { dependentsOf } from '../../operations/dependents.js';
 import { shapeOf } from '../answer-shapes.js';
+import { type CountedKind, formatCounted, parseCounted } from '../counted-field.js';
 import { instant } from '../instant-shape.js';
 import { namedEnum, namedObject } from '../named-shapes.js';
+import { IncompleteProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
 import { bodyConditions, conditionsInBody } from '../run-conditions.js';
-import { forcedErasure, runState, waitMsMax } from '../shapes.js';
+import { forcedErasure, runState, waitMsMax, withUndoIncomplete } from '../shapes.js';
 import { dependents } from './job-graph.js';
 
 const sampleMax = 20;
@@ -23,6 +35,10 @@ const stepMsDefault = 2_000;
 
 const stepShape = {
   dryRun: z.boolean().optional().describe('True: only count, and change nothing'),
+  counted: z
+    .string()
+    .optional()
+    .describe('Each step sets it in `next`. It lists what remains, so that no later match is changed'),
   perSecond: z.int().min(1).optional().describe('Maximum number of changes per second. Default: no limit'),
   stepMs: z
     .int()
@@ -53,13 +69,8 @@ const runsBody = namedObject('BulkRunsRequest', {
     .describe('Only runs with all of these labels. For a list, any of its values will do'),
   ...bodyConditions,
   force: forcedErasure,
-  newerThan: z
-    .string()
-    .optional()
-    .describe('For "retry", each step sets it in `next`, so that no run is retried twice'),
-  diedUntil: instant
-    .optional()
-    .describe('Only runs that died before this time. With `failure`, the first step sets it in `next`'),
+  withUndoIncomplete,
+  diedUntil: instant.optional().describe('Only runs that died before this time'),
   ...stepShape,
 });
 
@@ -72,19 +83,23 @@ const answerFor = (name: string, body: z.ZodType, more: z.ZodRawShape = {}): z.Z
     sample: z.array(z.string()).describe(`The names or ids of the first ${sampleMax} of them`),
     done: z.int().min(0).describe('How many this step has changed'),
     skipped: z.int().min(0).describe('How many no longer qualified, such as runs that had ended'),
-    remaining: z.int().min(0),
+    remaining: z.int().min(0).describe('How many are left for the next steps, such as runs that were busy'),
     ...more,
-    next: body.nullable().describe('The body of the request for the next step; null if nothing remains'),
+    next: body.nullable().describe('The body of the request for the next step; null if nothing is left to do'),
   });
 
 /** Runs one step: finds the matching items, then changes them until the time is up or the caller disconnects. */
 async function step(
-  { dryRun, ...next }: Step & { readonly force?: boolean | undefined },
+  kind: CountedKind,
+  { dryRun, counted: given, ...next }: Step & Pick<ApplyOptions, 'force' | 'withUndoIncomplete'>,
   { client, gone, traceparent }: Pick<ApiCall, 'client' | 'gone' | 'traceparent'>,
-  select: () => Promise<Selection & { readonly pins?: (changed: number) => object }>,
+  select: (limit: { readonly counted?: Counted }) => Promise<Selection>,
 ): Promise<object> {
   const beganMs = performance.now();
-  const { ids, apply, pins } = await select();
+  const counted = given === undefined ? undefined : parseCounted(kind, given);
+  const { ids, apply, missedTasks = [], actsWithoutIds } = await select(definedFields({ counted }));
+  // Refuse a selection that is too large before anything has changed.
+  const all = given ?? formatCounted(kind, { ids, missedTasks });
   const selectedMs = performance.now();
   // Each step repeats the search. By default, allow at least as much time for changes as the search took, so that
   // searching takes at most half of the total time.
@@ -98,23 +113,32 @@ async function step(
   const onProgress = (): void => {
     hasChanged = true;
   };
-  const { total, done, skipped, ...notes } = await apply({
+  const rest = new Set(ids);
+  const onSettled = (settled: readonly string[]): void => {
+    for (const id of settled) rest.delete(id);
+  };
+  const answerOf = ({ total, done, skipped, ...notes }: BulkProgress) => ({
+    matched: total,
+    sample: ids.slice(0, sampleMax),
+    done,
+    skipped: skipped + (counted ?? { ids }).ids.length - ids.length,
+    remaining: total - done - skipped,
+    ...notes,
+  });
+  const { perSecond, force, withUndoIncomplete } = next;
+  const options = {
     signal,
     onProgress,
+    onSettled,
     traceparent,
-    ...definedFields({ perSecond: next.perSecond, force: next.force }),
-  });
-  const remaining = total - done - skipped;
-  const sample = ids.slice(0, sampleMax);
-  return {
-    matched: total,
-    sample,
-    done,
-    skipped,
-    remaining,
-    ...notes,
-    next: remaining === 0 ? null : { ...next, ...pins?.(done + skipped) },
+    ...definedFields({ perSecond, force, withUndoIncomplete }),
   };
+  const answer = await apply(options).then(answerOf, (error: unknown) => {
+    throw error instanceof IncompleteError ? new IncompleteProblem(error, answerOf(error.progress!)) : error;
+  });
+  if (answer.remaining === 0 && !(dryRun && actsWithoutIds)) return { ...answer, next: null };
+  const isSame = rest.size === (counted ?? { ids }).ids.length;
+  return { ...answer, next: { ...next, counted: isSame ? all : formatCounted(kind, { ids: [...rest], missedTasks }) } };
 }
 
 export const bulkRoutes: readonly Route[] = [
@@ -135,8 +159,8 @@ export const bulkRoutes: readonly Route[] = [
       const { action, name, processor, text, failing } = body;
       const selector = definedFields({ name, processor, text, failing });
       let ids: readonly string[] = [];
-      const result = await step(body, call, async () => {
-        const selection = await client.bulk.jobs(path['app']!, action, selector);
+      const result = await step('jobs', body, call, async (limit) => {
+        const selection = await client.bulk.jobs(path['app']!, action, { ...selector, ...limit });
         ({ ids } = selection);
         return selection;
       });
@@ -156,14 +180,12 @@ export const bulkRoutes: readonly Route[] = [
     handle: async (call) => {
       const { client, path, body } = call;
       const app = path['app']!;
-      const { action, newerThan, diedUntil } = body;
+      const { action, diedUntil } = body;
       const diedUntilMs = diedUntil === undefined ? undefined : Date.parse(diedUntil);
-      const given = { ...conditionsInBody(body), ...definedFields({ newerThan, diedUntilMs }) };
+      const given = { ...conditionsInBody(body), ...definedFields({ diedUntilMs }) };
       // The pinned time below would count as a condition.
       if (action === 'erase') checkErasable(given);
-      // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise a bulk replay
-      // might never end: each replay creates a new run, and if that run fails too, the next step would replay it.
-      //
+      // Pin `until` to a fixed time, so that the searches of later steps don't read the runs that are created from now on.
       // Creation times come from the broker's clock, which can be ahead of ours, so make sure that `nowMs` is after the
       // creation of the newest run.
       const [newest] = await needing(verbFor(action), client.runs.list(app, { limit: 1 }));
@@ -171,20 +193,7 @@ export const bulkRoutes: readonly Route[] = [
       const untilMs = Math.min(nowMs, Number(given.untilMs ?? nowMs));
       const pinned = { ...body, until: new Date(untilMs).toISOString() };
       const filter = { ...given, untilMs };
-      return step(pinned, call, async () => {
-        const selection = await client.bulk.runs(app, action, filter);
-        // A retried run may fail again, and would then match again.
-        if (action === 'retry') {
-          return {
-            ...selection,
-            pins: (changed) => (changed > 0 ? { newerThan: selection.cursorAt!(changed - 1) } : {}),
-          };
-        }
-        if (given.failure === undefined || action === 'cancel' || action === 'catchUp') return selection;
-        // Older runs can still die and join the group, so also pin the time of death. Take it from the runs, because
-        // our clock can differ from the broker's.
-        return { ...selection, pins: () => ({ diedUntil: new Date(selection.lastDiedMs! + 1).toISOString() }) };
-      });
+      return step('runs', pinned, call, (limit) => client.bulk.runs(app, action, { ...filter, ...limit }));
     },
   }),
 ];

@@ -27,6 +27,7 @@ import {
   submitted,
   waitMs,
   waitMsMax,
+  withUndoIncomplete,
 } from '../shapes.js';
 import { withStandIns } from '../stand-ins.js';
 import { submissionOf, submitEach } from '../submissions.js';
@@ -81,7 +82,10 @@ const cancelBody = z.preprocess(
   }).optional(),
 );
 
-const eraseBody = z.preprocess(orNone, namedObject('EraseRequest', { force: forcedErasure }).optional());
+const eraseBody = z.preprocess(
+  orNone,
+  namedObject('EraseRequest', { force: forcedErasure, withUndoIncomplete }).optional(),
+);
 
 const replayBody = z.preprocess(
   orNone,

@@ -3,7 +3,7 @@ import { appOwners, moveApp } from '../../../admin/operations/apps.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../../base/errors.js';
 import { appShardsMax } from '../../../base/limits.js';
 import type { Paused } from '../../../client/jobs/app-pauses.js';
-import type { AppSplit, AppThrottle } from '../../../client/jobs/apps.js';
+import type { AppSplit, AppThrottle, RemoveAppOptions } from '../../../client/jobs/apps.js';
 import type { Erased } from '../../../client/jobs/run-eraser.js';
 import { needing } from '../../../link/needed-right.js';
 import { shownSettings } from '../../../text/job-settings.js';
@@ -192,19 +192,20 @@ function addRemove(apps: Command, withSession: WithSession): void {
     )
     .option('--erase', 'also erase all its runs, including the ended ones; works for a deleted app too')
     .option('--force', "the runs don't undo their steps first, so their effects may remain")
+    .option('--with-undo-incomplete', 'with --erase: also if runs have ended with an incomplete undoing')
     .option(
       '--yes',
       'required, unless --erase asks at a terminal; without it, the command only shows what would be deleted',
     )
     .addHelpText('after', '\nExamples:\n  taskctl apps rm mail --yes\n  taskctl apps rm mail --erase')
-    .action((typed: string, { yes, erase, force }: Partial<Record<'yes' | 'erase' | 'force', true>>) =>
+    .action((typed: string, { yes, erase, ...options }: { readonly yes?: true } & RemoveAppOptions) =>
       withSession(async (session) => {
         const { client, output } = session;
         const app = await appName(client, typed);
-        if (erase) return removeAndErase(session, app, { yes, force });
+        if (erase) return removeAndErase(session, app, yes, options);
         const contents = await contentsOf(session, app);
         if (!yes) return unconfirmed(output, `app ${app} would be deleted with ${contents}`);
-        await client.apps.remove(app, { force });
+        await client.apps.remove(app, options);
         output.done(`app ${app} is deleted with ${contents}`, { app });
         return undefined;
       }),
@@ -221,7 +222,8 @@ async function contentsOf({ client }: CommandContext, app: string): Promise<stri
 async function removeAndErase(
   session: CommandContext,
   app: string,
-  { yes, force }: Record<'yes' | 'force', true | undefined>,
+  yes: true | undefined,
+  options: RemoveAppOptions,
 ): Promise<ExitCode> {
   if (!yes) {
     const deletion = await contentsOf(session, app).then(
@@ -232,7 +234,7 @@ async function removeAndErase(
     const runs = countedRuns(await countRuns(session, { app }));
     if (!(await confirmErasure(session, `${deletion}, and its runs would be erased: ${runs}`))) return ExitCode.USAGE;
   }
-  const { undoIncomplete }: Erased = await session.client.apps.remove(app, { erase: true, force });
+  const { undoIncomplete }: Erased = await session.client.apps.remove(app, { ...options, erase: true });
   noteUndoIncomplete(session.output, undoIncomplete);
   session.output.done(`app ${app} is deleted, and all its runs are erased`, {
     app,

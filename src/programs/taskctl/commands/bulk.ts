@@ -1,6 +1,7 @@
 /** Shared code for commands that act on many jobs or runs: counting, confirmation, progress and Ctrl-C. */
 
 import type { BulkProgress, RunAction, Selection } from '../../../client/jobs/bulk.js';
+import { IncompleteError } from '../../../client/jobs/incomplete-error.js';
 import { unpreparedWarning } from '../../../model/lack-labels.js';
 import { type Output, printable } from '../../../text/output.js';
 import { counted } from '../../../text/quantities.js';
@@ -129,11 +130,14 @@ export async function applyInBulk(
   };
   try {
     progress = await apply({ signal: stopSignal(session), onProgress });
+  } catch (error) {
+    if (error instanceof IncompleteError) progress = error.progress ?? progress;
+    throw error;
   } finally {
     if (progress.done + progress.skipped < progress.total) noteStopped(output, progress, action);
     noteUndoIncomplete(output, progress.undoIncomplete);
+    noteOtherApps(output, progress);
   }
-  noteOtherApps(output, progress);
   output.done(progressText(progress, action), { ...progress });
   return progress.done + progress.skipped < progress.total ? ExitCode.FAILED : ExitCode.OK;
 }

@@ -4,7 +4,8 @@ import type { Command } from 'commander';
 import { definedFields } from '../../../base/options.js';
 import type { RunSearch } from '../../../client/client.js';
 import type { BulkProgress, Selection } from '../../../client/jobs/bulk.js';
-import { completed, type RunEraser } from '../../../client/jobs/run-eraser.js';
+import { checkComplete } from '../../../client/jobs/incomplete-error.js';
+import type { EraseOptions, RunEraser } from '../../../client/jobs/run-eraser.js';
 import { retentionMsMax, retentionMsMin } from '../../../model/erasure.js';
 import { type Run, type RunState, runStates } from '../../../model/run.js';
 import { pageSize } from '../../../runtime/paging.js';
@@ -32,6 +33,7 @@ export function addRunErase(runs: Command, withSession: WithSession): void {
     .option('--app <name>', 'all runs of this app that match the filters, instead of ids');
   addRunFilter(erase, runStates, '--app')
     .option('--force', 'also erase the runs that have not undone their steps after 10 s; their effects may remain')
+    .option('--with-undo-incomplete', 'also erase the runs that have ended with an incomplete undoing')
     .option('--dry-run', 'only list the runs')
     .option('--yes', "don't ask; required without a terminal")
     .addHelpText(
@@ -46,8 +48,8 @@ With --label, it names the other apps that have runs with these labels.
 With only --label or --job, removed jobs that match are erased from the audit trail too.
 The bytes leave the disks within a day, or with "taskctl apps wipe".`,
     )
-    .action((ids: string[], flags: { readonly app?: string; readonly force?: true } & RunFilterFlags & BulkFlags) => {
-      const { app, force, yes: _yes, dryRun: _dryRun, ...filters } = flags;
+    .action((ids: string[], flags: { readonly app?: string } & EraseOptions & RunFilterFlags & BulkFlags) => {
+      const { app, force, withUndoIncomplete, yes: _yes, dryRun: _dryRun, ...filters } = flags;
       const hasFilter = Object.keys(filters).length > 0;
       if (ids.length === 0 ? app === undefined : app !== undefined || hasFilter) {
         erase.error('error: give either the ids of runs, or --app with filters');
@@ -58,7 +60,7 @@ The bytes leave the disks within a day, or with "taskctl apps wipe".`,
       return withSession(async (session) => {
         const selecting = app === undefined ? selectIds(session, ids) : selectRuns(session, app, 'erase', flags);
         const selection = await selecting;
-        const apply: Selection['apply'] = (options) => selection.apply({ ...options, force });
+        const apply: Selection['apply'] = (options) => selection.apply({ ...options, force, withUndoIncomplete });
         return applyInBulk(session, { ...selection, apply }, erasing, flags);
       });
     });
@@ -70,23 +72,22 @@ async function selectIds({ client }: CommandContext, given: readonly string[]): 
   const size = pageSize(client, parallelMax);
   const steps = Array.from({ length: Math.ceil(ids.length / size) }, (_, i) => ids.slice(i * size, (i + 1) * size));
   for (const id of ids) await client.runs.erasing(async (eraser) => void (await eraser.find(id)));
-  const apply: Selection['apply'] = async ({ signal, onProgress, force } = {}) => {
+  const apply: Selection['apply'] = async ({ signal, onProgress, force, withUndoIncomplete } = {}) => {
     let progress: BulkProgress = { total: ids.length, done: 0, skipped: 0 };
-    const [incomplete, undoing] = [new Set<string>(), new Set<string>()];
+    const [incomplete, undoing, notUndone] = [new Set<string>(), new Set<string>(), new Set<string>()];
     for (const step of steps) {
       if (signal?.aborted) break;
-      let done = progress.done + step.length;
-      const erase = async (eraser: RunEraser): Promise<void> => {
-        const spared = await eraser.erase(() => Promise.all(step.map((id) => eraser.find(id))));
-        done -= spared;
-      };
-      const outcome = await client.runs.erasing(erase, { force });
+      const erase = (eraser: RunEraser): Promise<void> =>
+        eraser.erase(() => Promise.all(step.map((id) => eraser.find(id))));
+      const outcome = await client.runs.erasing(erase, { force, withUndoIncomplete });
+      const done = progress.done + step.length - outcome.spared.length;
+      for (const id of outcome.notUndone) notUndone.add(id);
       for (const id of outcome.undoIncomplete) incomplete.add(id);
       for (const id of outcome.undoing) undoing.add(id);
       progress = { ...progress, done, ...(incomplete.size > 0 && { undoIncomplete: [...incomplete] }) };
       onProgress?.(progress);
     }
-    completed({ undoing: [...undoing], undoIncomplete: [] });
+    checkComplete('the erasure', { undoing: [...undoing], notUndone: [...notUndone] }, progress);
     return progress;
   };
   return { ids, apply };

@@ -12,7 +12,7 @@ import { type BlockLookup, type BlockSummary, LookupBuilder } from './block-look
 import { type BlockTimes, decodeTimes, encodeTimes, type Processors } from './block-times.js';
 import { Entry } from './entry.js';
 import { entryScan, scanEntries } from './entry-scan.js';
-import { foldSignatures, groupRuns, signatureBytesMax } from './run-text.js';
+import { foldSignatures, groupRuns, signatureBytesMax, signedBytesMax } from './run-text.js';
 import { noPieces } from './waiting-pieces.js';
 
 /** A *block* is one file of the history, with one entry per run. A block is full at this many entry bytes. */
@@ -55,6 +55,7 @@ export class BlockBuilder {
   /** See `BlockHead.removed`. */
   removed = 0;
   detailBytes = 0;
+  readonly signedBytes: number = signedBytesMax;
   readonly #index: GrowingIndex;
   readonly #lookup: LookupBuilder;
   /** The pieces of the details, each with the index of its app. */
@@ -253,7 +254,7 @@ export class BlockBuilder {
       {
         ...{ base: this.base, end: this.end, fromMs, untilMs, storedMs: this.storedMs },
         ...{ apps: this.apps, dead, replays: this.replays, artifacts: this.artifacts, ends },
-        ...{ details: [...details], removed: this.removed, revision },
+        ...{ details: [...details], removed: this.removed, revision, signedBytes: this.signedBytes },
         ...(countedFromMs !== undefined && { countedFromMs }),
         ...(dead > 0 && { deadByApp }),
       },

@@ -57,6 +57,8 @@ export interface BlockHead extends BlockRange {
   readonly entryBytes: number;
   readonly indexBytes: number;
   readonly signatureBytes: number;
+  /** The signatures cover this many bytes of each field. Files up to 0.6.0 lack it, and cover 1,024. */
+  readonly signedBytes?: number;
   readonly indexCrc: number;
   /** Of all bytes before the head. Not in files up to 0.3.0. */
   readonly bodyCrc?: number;

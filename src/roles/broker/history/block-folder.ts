@@ -138,7 +138,7 @@ export class BlockFolder {
 
   /** `nextBase` is where the next block begins. */
   blockOf(file: BlockFile, nextBase: number): SearchedBlock {
-    const { base, end, fromMs, untilMs, apps, replays, artifacts = [] } = file.head;
+    const { base, end, fromMs, untilMs, apps, replays, artifacts = [], signedBytes = 1_024 } = file.head;
     return {
       base,
       end: Math.min(end, nextBase),
@@ -148,6 +148,7 @@ export class BlockFolder {
       apps,
       artifacts,
       replays,
+      signedBytes,
       summary: file.summary,
       detailBytes: file.detailBytes,
       index: () => this.#indexes.get(file),

@@ -255,5 +255,12 @@ function runQueryOf(request: taskd.SearchRunsRequest, call: HistoryCall<unknown>
   const maySee = (app: string): boolean => !skipped.has(app) && conditions.maySee(app);
   // The processor is part of a run's text, so the signatures serve as its index.
   const before = (request.before ?? undefined) as taskd.RunPosition | undefined;
-  return { ...conditions, maySee, wholeText: filter.wholeText, bits: neededBits([[filter.processor]]), filter, before };
+  return {
+    ...conditions,
+    maySee,
+    bits: neededBits([[filter.processor]]),
+    isExhaustive: filter.isForErasure,
+    filter,
+    before,
+  };
 }

@@ -5,7 +5,7 @@ import type { BlockIndex } from './block-index.js';
 import type { BlockLookup } from './block-lookup.js';
 import type { Hidden } from './erasures.js';
 import { groupRuns } from './run-text.js';
-import { bitsIn, type Conditions, groupMayMatch, matcher, type SearchedBlock } from './search.js';
+import { type Conditions, groupTest, matcher, type SearchedBlock } from './search.js';
 import { ancestorAppTerm, ancestorTerm, keyTerm, labelTerm, mayHaveTerm, parentTerm } from './terms.js';
 
 export class RunMatcher {
@@ -58,8 +58,8 @@ export class RunMatcher {
   ): Promise<boolean> {
     const index = await block.index();
     const matches = matcher(index, this.#conditions, hidden, before);
-    const bits = bitsIn(block, this.#conditions);
-    const groups = Array.from({ length: Math.ceil(index.count / groupRuns) }, (_, i) => groupMayMatch(index, i, bits));
+    const mayMatch = groupTest(block, index, this.#conditions);
+    const groups = Array.from({ length: Math.ceil(index.count / groupRuns) }, (_, i) => mayMatch(i));
     if (matches === undefined || !groups.includes(true)) return false;
     const lookup = await block.lookup();
     const filter = this.#filter;

@@ -9,20 +9,20 @@
 
 import { inParallel } from '../../../base/in-parallel.js';
 import { historyPageBytes } from '../../../model/history-limits.js';
-import { payloadArtifacts } from '../../../model/text-search.js';
 import type { taskd } from '../../../net/wire/generated/messages.js';
 import type { Clock } from '../../../runtime/clock.js';
 import type { BlockIndex } from './block-index.js';
 import { RunMatcher } from './run-matcher.js';
 import { groupRuns } from './run-text.js';
 import {
-  bitsIn,
   type Conditions,
   type HistoryView,
+  mayHaveText,
   Pace,
   readRows,
   type SearchedBlock,
   shownRun,
+  textBitsIn,
   withPayloads,
 } from './search.js';
 
@@ -118,7 +118,7 @@ class RunSearch {
       // Without terms, the first block often fills the page.
       for (const ahead of i > 0 || this.#matcher.hasTerms ? blocks.slice(i + 1, i + blocksMax) : []) {
         ahead.index().catch(() => {});
-        if (bitsIn(ahead, this.#query).length === 0) ahead.lookup().catch(() => {});
+        if (this.#query.bits.length + textBitsIn(ahead, this.#query).length === 0) ahead.lookup().catch(() => {});
       }
       await this.#scan(block, before, best).catch((error: unknown) => this.#skip(block, error));
       await this.#pace.turn();
@@ -177,11 +177,7 @@ class RunSearch {
   async #add({ block, row }: Candidate, value: Uint8Array): Promise<void> {
     const ended = shownRun(value, this.#query, this.#view.hidden);
     if (ended === undefined || !this.#matcher.isMatch(ended.run as taskd.RunView)) return;
-    if (ended.isCandidate && this.#query.wholeText) {
-      await withPayloads(ended, block, row, { ...this.#query, withPayloads: true });
-      ended.isCandidate = !this.#query.text!.isInRun(ended.run!, Number.POSITIVE_INFINITY);
-      if (ended.isCandidate && payloadArtifacts(ended.run!).length === 0) return;
-    }
+    if (ended.isCandidate && !(await mayHaveText(ended, block, row, this.#query))) return;
     if (!this.#query.maySee(ended.run!.app!)) {
       this.#hasHidden = true;
       return;

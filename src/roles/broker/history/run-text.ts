@@ -8,13 +8,15 @@
  * first, and then dropped. A bit's index in a folded signature is its original index modulo the new length.
  */
 
-import { historyTextBytesMax } from '../../../model/history-limits.js';
+import { historyPayloadBytesMax } from '../../../model/history-limits.js';
 import { splitPayload } from '../../../model/values/trailer.js';
 import type { Range } from '../../../net/wire/fields.js';
 import type { Entry } from './entry.js';
 
 /** Number of runs that share a signature. */
 export const groupRuns = 64;
+/** A signature covers this many bytes of each field, which is all that an entry keeps of a payload. */
+export const signedBytesMax: number = historyPayloadBytesMax;
 export const signatureBytesMax: number = 4_096;
 const signatureBytesMin = 128;
 /** Stop folding if another fold would leave more than this fraction of the bits set. */
@@ -25,14 +27,14 @@ const idBits = 8;
 const lineBreak = 0x0a;
 const zero = 0x30;
 const colon = 0x3a;
-const scratch = Buffer.allocUnsafeSlow(8 * historyTextBytesMax);
+const scratch = Buffer.allocUnsafeSlow(6 * signedBytesMax);
 
 /** Lookup table that converts ASCII letters to lower case. */
 const small = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 32 : byte));
 
 /**
- * Returns a run's searchable text in lower case: its id, job, processor, error, result and arguments. The returned
- * buffer is only valid until the next call of `textOf` or `Signer.add`.
+ * Returns a run's searchable text in lower case: its id, job, processor, error, result and arguments, each up to
+ * `signedBytesMax`. The returned buffer is only valid until the next call of `textOf` or `Signer.add`.
  */
 export function textOf(entry: Entry): Buffer {
   const { value } = entry;
@@ -68,7 +70,7 @@ function writeDigits(at: number, number: number): number {
 }
 
 function writeLine(at: number, value: Uint8Array, { start, end }: Range): number {
-  const length = Math.min(end - start, historyTextBytesMax);
+  const length = Math.min(end - start, signedBytesMax);
   for (let i = 0; i < length; i++) scratch[at + i] = small[value[start + i]!]!;
   scratch[at + length] = lineBreak;
   return at + length + 1;
@@ -97,8 +99,7 @@ export type NeededBits = readonly (readonly (readonly number[])[])[];
 
 /** Returns the bits that a run has if it has one spelling of each part. */
 export function neededBits(parts: readonly (readonly string[])[]): NeededBits {
-  const bitsOf = (text: string): readonly number[] =>
-    textBits(foldCase(Buffer.from(text)).subarray(0, historyTextBytesMax));
+  const bitsOf = (text: string): readonly number[] => textBits(foldCase(Buffer.from(text)));
   return parts.map((spellings) => spellings.map(bitsOf)).filter((choices) => choices.every((bits) => bits.length > 0));
 }
 
@@ -165,7 +166,7 @@ function flagTrigram(flags: Uint8Array, previous: number, byte: number): number 
 
 /** Like `flagTrigram`, for each byte that `writeLine` would write. */
 function flagLine(flags: Uint8Array, previous: number, words: DataView, at: number, { start, end }: Range): number {
-  const stop = (at + Math.min(end, start + historyTextBytesMax)) | 0;
+  const stop = (at + Math.min(end, start + signedBytesMax)) | 0;
   let i = (at + start) | 0;
   for (; i + 4 <= stop; i += 4) {
     const given = words.getInt32(i);

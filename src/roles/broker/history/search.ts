@@ -21,7 +21,7 @@ import { type BlockLookup, type BlockSummary, mayHaveRuns, piecesOf } from './bl
 import type { BlockTimes } from './block-times.js';
 import { Entry } from './entry.js';
 import { type Hidden, hasExpired, stubOf } from './erasures.js';
-import { groupRuns, hasBits, type NeededBits, textOf } from './run-text.js';
+import { groupRuns, hasBits, type NeededBits, signedBytesMax, textOf } from './run-text.js';
 
 const searchMsMax = 50;
 /** A search yields to the event loop after this long, so that the broker can handle other requests. */
@@ -31,7 +31,7 @@ const aheadMax = 16;
 
 /** A block in a file or in memory. See `BlockHead` for the fields. */
 export interface SearchedBlock
-  extends Required<Pick<BlockHead, 'fromMs' | 'untilMs' | 'apps' | 'artifacts' | 'replays'>> {
+  extends Required<Pick<BlockHead, 'fromMs' | 'untilMs' | 'apps' | 'artifacts' | 'replays' | 'signedBytes'>> {
   readonly base: number;
   /** Reads ignore the block's runs whose offset is `end` or higher, because the next block has them too. */
   readonly end: number;
@@ -69,17 +69,18 @@ export interface Conditions {
   readonly text: TextSearch | undefined;
   /** As in `RunFilter`. */
   readonly withCandidates?: boolean;
-  readonly wholeText?: boolean;
+  /** True: compares the text with every run. The quick tests miss a word that has a color code or an escape inside. */
+  readonly isExhaustive?: boolean;
   /** The runs of a block are divided into groups. A group is skipped unless its signature has these: see run-text.ts. */
   readonly bits: NeededBits;
-  /** Likewise, for `text`. See `bitsIn`. */
+  /** Likewise, for `text`. See `groupTest`. */
   readonly textBits?: NeededBits;
   readonly countMax: number;
   /** Returns arguments and results. */
   readonly withPayloads: boolean;
 }
 
-type TextConditions = Partial<Pick<Conditions, 'text' | 'withCandidates' | 'wholeText'>>;
+type TextConditions = Partial<Pick<Conditions, 'text' | 'withCandidates' | 'isExhaustive'>>;
 
 export interface HistoryQuery extends Conditions {
   readonly sinceMs: number;
@@ -163,15 +164,15 @@ class Search {
 
   async block(block: SearchedBlock): Promise<void> {
     const { before, sinceMs, untilMs } = this.#query;
-    const bits = bitsIn(block, this.#query);
     const index = await block.index();
+    const mayMatch = groupTest(block, index, this.#query);
     const matches = matcher(index, this.#query, this.#hidden, Math.min(before, block.end));
     if (matches === undefined) return;
     const { count, endedMs, offsets } = index;
     let reader: EntryReader | undefined;
     try {
       for (let group = Math.ceil(count / groupRuns) - 1; group >= 0 && this.next === undefined; group--) {
-        if (!groupMayMatch(index, group, bits)) continue;
+        if (!mayMatch(group)) continue;
         const rows: number[] = [];
         for (let row = Math.min(count, (group + 1) * groupRuns) - 1; row >= group * groupRuns; row--) {
           if (endedMs[row]! >= sinceMs && endedMs[row]! < untilMs && matches(row)) rows.push(row);
@@ -201,7 +202,7 @@ class Search {
       if (replayOf && !(entry.read(value) && entry.replayOf === replayOf.run && entry.shard === replayOf.shard))
         continue;
       const ended = shownRun(value, this.#query, this.#hidden);
-      if (ended === undefined) continue;
+      if (ended === undefined || (ended.isCandidate && !(await mayHaveText(ended, block, row, this.#query)))) continue;
       this.#bytes += value.length + (await withPayloads(ended, block, row, this.#query));
       this.runs.push(ended);
       if (this.runs.length >= countMax || this.#bytes >= historyPageBytes) {
@@ -215,18 +216,30 @@ class Search {
 /** Never used across an `await`. */
 const entry = new Entry();
 
-/** The bits that a group of the block needs. Signatures know nothing of artifacts, nor of the rest of a long field. */
-export function bitsIn(block: SearchedBlock, query: Conditions): NeededBits {
-  const { app, bits, textBits = [], withCandidates, wholeText } = query;
-  if (wholeText || (withCandidates && block.artifacts.some(([name]) => app === '' || name === app))) return bits;
-  return [...bits, ...textBits];
+/** The bits that the text needs in this block. Signatures know nothing of artifacts. */
+export function textBitsIn(block: SearchedBlock, query: Conditions): NeededBits {
+  const { app, textBits = [], withCandidates, isExhaustive } = query;
+  return isExhaustive || (withCandidates && block.artifacts.some(([name]) => app === '' || name === app))
+    ? []
+    : textBits;
 }
 
 const mayHaveArtifact = (value: Uint8Array): boolean => !digestsIn(value).next().done;
 
-export function groupMayMatch(index: BlockIndex, group: number, bits: NeededBits): boolean {
-  const { signatures, signatureBytes: size } = index;
-  return bits.every((choices) => choices.some((each) => hasBits(signatures, group * size, size, each)));
+/** Returns a predicate that is false for the groups of the block in which no run can match. */
+export function groupTest(block: SearchedBlock, index: BlockIndex, query: Conditions): (group: number) => boolean {
+  const { signatures, signatureBytes: size, positions, count } = index;
+  const textBits = textBitsIn(block, query);
+  const has = (group: number, bits: NeededBits): boolean =>
+    bits.every((choices) => choices.some((each) => hasBits(signatures, group * size, size, each)));
+  // Only a long entry can have text that its signature lacks.
+  const hasLongEntry = (group: number): boolean => {
+    const end = Math.min(count, (group + 1) * groupRuns);
+    for (let row = group * groupRuns; row < end; row++)
+      if (positions[row + 1]! - positions[row]! > block.signedBytes) return true;
+    return false;
+  };
+  return (group) => has(group, query.bits) && (has(group, textBits) || hasLongEntry(group));
 }
 
 /**
@@ -262,7 +275,7 @@ export async function readRows(
   { positions }: BlockIndex,
   rows: readonly number[],
   reader: EntryReader,
-  { text: search, withCandidates, wholeText }: TextConditions,
+  { text: search, withCandidates, isExhaustive }: TextConditions,
 ): Promise<[row: number, value: Uint8Array][]> {
   const start = positions[rows.at(-1)!]!;
   const entries = await reader.read(start, positions[rows[0]! + 1]!);
@@ -272,7 +285,7 @@ export async function readRows(
   );
   // Entries store run ids as binary numbers, which a text search would miss. So skip the test if the search text could
   // be part of an id.
-  const all = wholeText || /^[\d:]*$/.test(text) ? undefined : entries.toString('latin1').toLowerCase();
+  const all = isExhaustive || /^[\d:]*$/.test(text) ? undefined : entries.toString('latin1').toLowerCase();
   const hasCandidates = withCandidates && mayHaveArtifact(entries);
   const found: [number, Uint8Array][] = [];
   let at = Number.POSITIVE_INFINITY;
@@ -280,27 +293,39 @@ export async function readRows(
     const [from, to] = [positions[row]! - start, positions[row + 1]! - start];
     const last = to - text.length;
     if (all !== undefined && at > last) at = last < 0 ? -1 : all.lastIndexOf(text, last);
-    if (at >= from || (hasCandidates && mayHaveArtifact(entries.subarray(from, to))))
+    if (at >= from || to - from > signedBytesMax || (hasCandidates && mayHaveArtifact(entries.subarray(from, to))))
       found.push([row, entries.subarray(from, to)]);
   }
   return found;
 }
 
 /**
- * Decodes an entry as a search shows it: an erased run is a stub. Returns undefined if the run lacks the text. With
- * `wholeText`, each run is a candidate unless the start of a field has it.
+ * Decodes an entry as a search shows it: an erased run is a stub. Returns undefined if the run lacks the text. If the text
+ * can only be in the rest of a long field, or in an artifact, the run is a candidate: see `mayHaveText`.
  */
 export function shownRun(value: Uint8Array, query: TextConditions, hidden: Hidden): taskd.EndedRun | undefined {
-  const { text, withCandidates, wholeText } = query;
+  const { text, withCandidates } = query;
   if (!entry.read(value)) return undefined;
   const isMatch = text === undefined || text.isIn(textOf(entry));
-  if (!isMatch && !wholeText && !(withCandidates && mayHaveArtifact(value))) return undefined;
+  if (!isMatch && value.length <= signedBytesMax && !(withCandidates && mayHaveArtifact(value))) return undefined;
   const ended = taskd.EndedRun.decode(value);
   if (entry.isErased || hidden.isErased(ended.run!.app!, entry.shard, entry.run))
     return text === undefined ? stubOf(ended) : undefined;
-  if (isMatch) return ended;
-  ended.isCandidate = true;
-  return wholeText || payloadArtifacts(ended.run!).length > 0 ? ended : undefined;
+  if (!isMatch) ended.isCandidate = true;
+  return ended;
+}
+
+/** Searches the whole fields of a candidate. It stays one if the client has to search its artifacts. */
+export async function mayHaveText(
+  ended: taskd.EndedRun,
+  block: SearchedBlock,
+  row: number,
+  query: Conditions,
+): Promise<boolean> {
+  const whole = new taskd.EndedRun({ ...ended, run: new taskd.RunView(ended.run!) });
+  await withPayloads(whole, block, row, { ...query, withPayloads: true });
+  ended.isCandidate = !query.text!.isInRun(whole.run!);
+  return !ended.isCandidate || (query.withCandidates === true && payloadArtifacts(ended.run!).length > 0);
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { invalid, notReady } from '../../../base/errors.js';
-import { historyPageBytes, historyPageMax, historyTextBytesMax } from '../../../model/history-limits.js';
+import { historyPageBytes, historyPageMax } from '../../../model/history-limits.js';
 import { checkedFilter, needsHistory } from '../../../model/run-filter.js';
 import { checkedGrouping } from '../../../model/run-tally.js';
 import { payloadArtifacts, TextSearch } from '../../../model/text-search.js';
@@ -129,7 +129,6 @@ async function pageOf(
   const { shard, filter } = query;
   const countMax = Math.min(request.countMax || historyPageMax, pageSize(driver, historyPageMax));
   const text = filter.text === '' ? undefined : new TextSearch(filter.text);
-  const textBytesMax = filter.wholeText ? Number.POSITIVE_INFINITY : historyTextBytesMax;
   const endMs = clock.monotonicMs() + pageMsMax;
   const runs: taskd.FoundRun.$Properties[] = [];
   let before = boundIn(shard, request.before as taskd.RunPosition | null);
@@ -151,7 +150,7 @@ async function pageOf(
     read += step.runs.length;
     const views = await viewsOf(driver, apps, step.runs, request.withPayloads || text !== undefined);
     for (const [i, view] of views.entries()) {
-      const isMatch = text === undefined || (!view.isErased && text.isInRun(view, textBytesMax));
+      const isMatch = text === undefined || (!view.isErased && text.isInRun(view));
       if (isMatch || (filter.withCandidates && !view.isErased && payloadArtifacts(view).length > 0)) {
         if (!request.withPayloads) view.arguments = view.result = null;
         bytes += taskd.RunView.encode(view).len;

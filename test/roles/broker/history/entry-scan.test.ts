@@ -22,7 +22,7 @@ const runs = entries(0, 3_001, (run) => ({
   result: Buffer.from(run === 1_500 ? `sha256:${'ab'.repeat(32)}` : ''),
 }));
 /** The CRC of the file with `runs`. It is part of the format. */
-const fileCrc = 0xf81b4804;
+const fileCrc = 0xc5a332c1;
 
 function built(afterEach: (builder: BlockBuilder) => void = () => {}): BlockBuilder {
   const builder = new BlockBuilder(0);

@@ -1,7 +1,11 @@
 import { ErrorCode } from '../../../../src/base/errors.js';
 import { Principal } from '../../../../src/net/rpc/access.js';
 import { taskd } from '../../../../src/net/wire/generated/messages.js';
+import { BlockBuilder } from '../../../../src/roles/broker/history/block-builder.js';
+import { Entry } from '../../../../src/roles/broker/history/entry.js';
 import { searchRuns } from '../../../../src/roles/broker/history/run-search.js';
+import { neededBits } from '../../../../src/roles/broker/history/run-text.js';
+import { groupTest } from '../../../../src/roles/broker/history/search.js';
 import { mayHaveTerm, parentTerm, termFilter } from '../../../../src/roles/broker/history/terms.js';
 import t from '../../../support/tap.js';
 import { entries, HistoryRig } from './history-rig.js';
@@ -127,4 +131,23 @@ t.test('the filter of a block has all its terms, and few others', async (t) => {
   const filter = JSON.parse(JSON.stringify(termFilter(terms(0))));
   t.ok(terms(0).every((term) => mayHaveTerm(filter, term)));
   t.ok(terms(1).filter((term) => mayHaveTerm(filter, term)).length < 10);
+});
+
+t.test('a signature rules out only the groups whose entries it covers whole, also in an older file', async (t) => {
+  const builder = new BlockBuilder(0);
+  const entry = new Entry();
+  const sizes = new Map([
+    [70, 2_000],
+    [130, 9_000],
+  ]);
+  for (const { value } of entries(0, 150, (run) => ({ arguments: Buffer.alloc(sizes.get(run) ?? 10, 'x') }))) {
+    entry.read(value!);
+    builder.add(builder.end++, entry, 1);
+  }
+  const index = await builder.index();
+  const read = (signedBytes: number): number[] =>
+    [0, 1, 2].filter(
+      groupTest({ signedBytes } as never, index, { ...anyRun, textBits: neededBits([['example.com']]) }),
+    );
+  t.same([read(builder.signedBytes), read(1_024)], [[2], [1, 2]]);
 });

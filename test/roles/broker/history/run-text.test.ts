@@ -31,9 +31,9 @@ const run = (i: number, result: string) => ({
 
 t.test('the text has all fields with small letters, and only the beginning of long ones', (t) => {
   const text = textOf(
-    entryOf({ ...run(0, 'ÄB'), error: `${'e'.repeat(1_023)}XY`, arguments: Buffer.alloc(5_000, 'Q') }),
+    entryOf({ ...run(0, 'ÄB'), error: `${'e'.repeat(8_191)}XY`, arguments: Buffer.alloc(9_000, 'Q') }),
   );
-  t.equal(text.toString(), `0:1000\nnightly\npack\n${'e'.repeat(1_023)}x\n"Äb"\n${'q'.repeat(1_024)}\n`);
+  t.equal(text.toString(), `0:1000\nnightly\npack\n${'e'.repeat(8_191)}x\n"Äb"\n${'q'.repeat(8_192)}\n`);
   t.end();
 });
 
@@ -73,7 +73,7 @@ t.test('a signature has exactly the bits of its text and its id, for all bytes a
   const bytes = (length: number): Uint8Array => Uint8Array.from({ length }, () => random.below(256));
   const signer = new Signer();
   const signature = new Uint8Array(signatureBytesMax);
-  const wrong = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 1_022, 1_023, 1_024, 1_025, 3_000].filter((length) => {
+  const wrong = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 8_190, 8_191, 8_192, 8_193, 9_000].filter((length) => {
     const error = 'Zz@[A'.slice(length % 6);
     const entry = entryOf({ ...run(length, ''), error, result: bytes(length), arguments: bytes(length + 1) });
     const expected = new Uint8Array(signatureBytesMax);

@@ -50,11 +50,11 @@ async function pagesOf(ask: Ask, request: taskd.ISearchRunsRequest): Promise<str
   return pages.map(idsOf);
 }
 
-t.test('text is found in the first KiB of a field, and payloads come only on request', async (t) => {
+t.test('text is found anywhere in a field, and payloads come only on request', async (t) => {
   const { runs, ask, first } = await start(t);
   const submit = async (given: string): Promise<string> =>
     (await runs.submit('books', { processor: 'p', arguments: given })).id;
-  const [early, , cancelled] = [
+  const [early, late, cancelled] = [
     await submit('Invoice É7'),
     await submit(`${'x'.repeat(1_024)}invoice`),
     await submit(''),
@@ -62,11 +62,11 @@ t.test('text is found in the first KiB of a field, and payloads come only on req
   await runs.cancel(cancelled);
   await runs.result(cancelled);
   const found = (text: string): Promise<string[]> => ask({ filter: { text } }).then(idsOf);
-  t.same([await found('inVOICE'), await found('É7'), await found('é7')], [[early], [early], [early]]);
+  t.same([await found('inVOICE'), await found('É7'), await found('é7')], [[late, early], [early], [early]]);
   t.same([await found('before it started'), await found('FIRST')], [[cancelled], [first.id]]);
   const filter = { text: 'invoice' };
   t.equal((await ask({ filter })).runs[0]!.run!.arguments!.length, 0);
-  t.match(String((await ask({ filter, withPayloads: true })).runs[0]!.run!.arguments), /Invoice/);
+  t.match(String((await ask({ filter, withPayloads: true })).runs[1]!.run!.arguments), /Invoice/);
   t.match((await ask({ countMax: 1 })).runs, [{ run: { error: /before it started/ } }]);
 });
 

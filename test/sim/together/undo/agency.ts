@@ -82,7 +82,9 @@ export class Agency extends User {
     ledger.books.note(trip.plan, stop === 'erase' ? 'erase' : 'force');
     ledger.note(`${stop} run ${trip.id}`);
     const call = (): Promise<unknown> =>
-      stop === 'erase' ? client.runs.erase(trip.id) : client.runs.cancel(trip.id, { force: true });
+      stop === 'erase'
+        ? client.runs.erase(trip.id, { withUndoIncomplete: true })
+        : client.runs.cancel(trip.id, { force: true });
     await this.try(call, CONFLICT, NOT_FOUND);
   }
 

@@ -43,7 +43,7 @@ export const appOperations: readonly Operation[] = [
     library: ({ apps }, options, { app }) => apps.remove(app, options),
     taskctl: 'apps rm {app} --yes',
     python: 'remove_app {app}',
-    rows: { erase: { value: true }, force: { value: true } },
+    rows: { erase: { value: true }, force: { value: true }, withUndoIncomplete: { testedIn: 'e2e/not-undone' } },
   },
   {
     id: 'pauseApp',

@@ -3,7 +3,11 @@ import { valuesAt } from '../paths.js';
 import { no, type Operation, type Row, type Rows, type Seen, sends } from '../row.js';
 import { ahead, earlier, labels, later, notInPython, states, traceparent } from './samples.js';
 
-const pace: Rows = { perSecond: { testedIn: 'admin/http/policies' }, stepMs: { testedIn: 'admin/http/policies' } };
+const pace: Rows = {
+  counted: { testedIn: 'admin/http/counted-field' },
+  perSecond: { testedIn: 'admin/http/policies' },
+  stepMs: { testedIn: 'admin/http/policies' },
+};
 
 const dryRun: Row = { value: true, library: no('it changes nothing before apply') };
 
@@ -56,7 +60,6 @@ function onRuns(action: string, command: string, field: string, rows: Rows = {})
       waitsAbout: { value: 'call-7', effect: changes(0), ...(isForDead && { taskctl: ended }) },
       onlyMismatched: { value: true, effect: changes(0), ...(isForDead && { taskctl: ended }) },
       withErased: unchanging,
-      newerThan: { testedIn: 'admin/http/failures' },
       ...pace,
       ...rows,
     },
@@ -96,6 +99,7 @@ export const bulkOperations: readonly Operation[] = [
   onRuns('cancel', 'runs cancel --app {app} --yes', 'RunCancel.run'),
   onRuns('erase', 'runs erase --app {app} --yes', 'RunErase.runs', {
     force: { value: true, at: 'RunErase.force', isAlone: true },
+    withUndoIncomplete: { testedIn: 'e2e/not-undone' },
   }),
   onRuns('replay', 'dlq replay --all {app}', 'RunReplay.run', {
     ...ofDead,

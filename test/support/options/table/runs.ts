@@ -215,6 +215,7 @@ export const runOperations: readonly Operation[] = [
     rows: {
       id: { value: '{id}', at: 'RunErase.runs', as: ['{offset}'] },
       force: { value: true, at: 'RunErase.force' },
+      withUndoIncomplete: { testedIn: 'e2e/not-undone' },
     },
   },
   {

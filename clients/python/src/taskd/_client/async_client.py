@@ -22,7 +22,7 @@ from .._answers import (
     task_info_of,
 )
 from .._early_ids import resolve, run_path
-from .._errors import TaskdError
+from .._errors import Incomplete, TaskdError
 from .._http import Request, Server, path_of
 from .._job_sync import stored_job, sync_request, sync_result
 from .._many_runs import (
@@ -381,13 +381,15 @@ class AsyncClient(AsyncSender):
         """
         return count_of(await self._send(count_runs(search, by, by_label, limit, within)))
 
-    async def erase(self, run_id: str, *, force: bool = False) -> Erased:
+    async def erase(self, run_id: str, *, force: bool = False, with_undo_incomplete: bool = False) -> Erased:
         """Erases the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.
 
-        If a run has not undone its steps after 10 s, this raises `Conflict` and erases nothing. With `force`, it erases
-        the run all the same, so its effects may remain.
+        If a run has not undone its steps after 10 s, this raises `Incomplete` and erases nothing. With `force`, it
+        erases the run all the same, so its effects may remain. It also raises if one of the runs has ended with
+        `is_undo_incomplete`, unless you pass `with_undo_incomplete`.
         """
-        return erasure_of(await self._send(erase_run(await self._perform(resolve(run_id)), force=force)))
+        run_id = await self._perform(resolve(run_id))
+        return erasure_of(await self._send(erase_run(run_id, force=force, with_undo_incomplete=with_undo_incomplete)))
 
     async def bulk_runs(
         self,
@@ -396,14 +398,19 @@ class AsyncClient(AsyncSender):
         *,
         dry_run: bool = False,
         force: bool = False,
+        with_undo_incomplete: bool = False,
         **selector: Unpack[RunSelector],
     ) -> BulkCount:
         """Applies the action to all runs that match, and returns their number. `dry_run` only counts them.
 
         "replay" and "purge" apply to dead runs, and "retry" to runs that wait for a retry. "erase" needs at least one
-        condition, and takes `force` as the method `erase` does.
+        condition, and takes `force` and `with_undo_incomplete` as the method `erase` does.
+
+        If runs remain, or may have been missed, it does the rest, and raises `Incomplete`, which has the counts.
         """
-        return await self._perform(bulk_steps(app, action, selector, dry_run=dry_run, force=force))
+        return await self._perform(
+            bulk_steps(app, action, selector, dry_run=dry_run, force=force, with_undo_incomplete=with_undo_incomplete)
+        )
 
     async def retention(self, app: str) -> Retention:
         return retention_of(await self._send(get_retention(app)))
@@ -426,12 +433,16 @@ class AsyncClient(AsyncSender):
         """Removes the bytes of erased and expired runs from all disks, which can take minutes. Returns what is left."""
         return await self._perform(wipe_steps(app))
 
-    async def remove_app(self, app: str, *, erase: bool = False, force: bool = False) -> Erased:
+    async def remove_app(
+        self, app: str, *, erase: bool = False, force: bool = False, with_undo_incomplete: bool = False
+    ) -> Erased:
         """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs.
 
         It waits and raises as the method `erase` does. With `force`, the runs don't undo their steps first.
         """
-        return erasure_of(await self._send(remove_app(app, erase=erase, force=force)))
+        return erasure_of(
+            await self._send(remove_app(app, erase=erase, force=force, with_undo_incomplete=with_undo_incomplete))
+        )
 
     async def tasks(self, app: str) -> AsyncIterator[TaskInfo]:
         """Yields the tasks that the app's workers have declared, by name."""
@@ -515,6 +526,11 @@ class AsyncClient(AsyncSender):
         try:
             request = next(steps)
             while True:
-                request = steps.send(await self._send(request))
+                try:
+                    answer = await self._send(request)
+                except Incomplete as error:
+                    request = steps.throw(error)
+                else:
+                    request = steps.send(answer)
         except StopIteration as end:
             return cast("T", end.value)

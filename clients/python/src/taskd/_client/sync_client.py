@@ -23,7 +23,7 @@ from .._answers import (
     task_info_of,
 )
 from .._early_ids import resolve, run_path
-from .._errors import TaskdError
+from .._errors import Incomplete, TaskdError
 from .._http import Request, Server, path_of
 from .._job_sync import stored_job, sync_request, sync_result
 from .._many_runs import (
@@ -377,13 +377,15 @@ class Client(Sender):
         """
         return count_of(self._send(count_runs(search, by, by_label, limit, within)))
 
-    def erase(self, run_id: str, *, force: bool = False) -> Erased:
+    def erase(self, run_id: str, *, force: bool = False, with_undo_incomplete: bool = False) -> Erased:
         """Erases the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.
 
-        If a run has not undone its steps after 10 s, this raises `Conflict` and erases nothing. With `force`, it erases
-        the run all the same, so its effects may remain.
+        If a run has not undone its steps after 10 s, this raises `Incomplete` and erases nothing. With `force`, it
+        erases the run all the same, so its effects may remain. It also raises if one of the runs has ended with
+        `is_undo_incomplete`, unless you pass `with_undo_incomplete`.
         """
-        return erasure_of(self._send(erase_run(self._perform(resolve(run_id)), force=force)))
+        run_id = self._perform(resolve(run_id))
+        return erasure_of(self._send(erase_run(run_id, force=force, with_undo_incomplete=with_undo_incomplete)))
 
     def bulk_runs(
         self,
@@ -392,14 +394,19 @@ class Client(Sender):
         *,
         dry_run: bool = False,
         force: bool = False,
+        with_undo_incomplete: bool = False,
         **selector: Unpack[RunSelector],
     ) -> BulkCount:
         """Applies the action to all runs that match, and returns their number. `dry_run` only counts them.
 
         "replay" and "purge" apply to dead runs, and "retry" to runs that wait for a retry. "erase" needs at least one
-        condition, and takes `force` as the method `erase` does.
+        condition, and takes `force` and `with_undo_incomplete` as the method `erase` does.
+
+        If runs remain, or may have been missed, it does the rest, and raises `Incomplete`, which has the counts.
         """
-        return self._perform(bulk_steps(app, action, selector, dry_run=dry_run, force=force))
+        return self._perform(
+            bulk_steps(app, action, selector, dry_run=dry_run, force=force, with_undo_incomplete=with_undo_incomplete)
+        )
 
     def retention(self, app: str) -> Retention:
         return retention_of(self._send(get_retention(app)))
@@ -422,12 +429,16 @@ class Client(Sender):
         """Removes the bytes of erased and expired runs from all disks, which can take minutes. Returns what is left."""
         return self._perform(wipe_steps(app))
 
-    def remove_app(self, app: str, *, erase: bool = False, force: bool = False) -> Erased:
+    def remove_app(
+        self, app: str, *, erase: bool = False, force: bool = False, with_undo_incomplete: bool = False
+    ) -> Erased:
         """Cancels an app's runs, and deletes its jobs and settings. `erase` also erases all its runs.
 
         It waits and raises as the method `erase` does. With `force`, the runs don't undo their steps first.
         """
-        return erasure_of(self._send(remove_app(app, erase=erase, force=force)))
+        return erasure_of(
+            self._send(remove_app(app, erase=erase, force=force, with_undo_incomplete=with_undo_incomplete))
+        )
 
     def tasks(self, app: str) -> Iterator[TaskInfo]:
         """Yields the tasks that the app's workers have declared, by name."""
@@ -509,6 +520,11 @@ class Client(Sender):
         try:
             request = next(steps)
             while True:
-                request = steps.send(self._send(request))
+                try:
+                    answer = self._send(request)
+                except Incomplete as error:
+                    request = steps.throw(error)
+                else:
+                    request = steps.send(answer)
         except StopIteration as end:
             return cast("T", end.value)

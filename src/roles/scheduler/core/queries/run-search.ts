@@ -67,7 +67,9 @@ export class RunSearch {
     const { runs, queues, journals } = this.#state;
     const found: RunSnapshot[] = [];
     let hasHidden = false;
-    if (appId !== undefined && !queues.apps.has(appId)) return { runs: found, next: undefined, hasHidden };
+    const isWanted = filter.onlyUnprepared ? this.#views.unpreparedTest(filter) : () => true;
+    if (isWanted === undefined || (appId !== undefined && !queues.apps.has(appId)))
+      return { runs: found, next: undefined, hasHidden };
     const until = { createdMs: filter.untilMs ?? Number.POSITIVE_INFINITY, run: 0 };
     const conditions = this.#conditions(filter, shard);
     const sinceMs = filter.sinceMs ?? 0;
@@ -81,7 +83,7 @@ export class RunSearch {
       }
       last = row;
       const { id } = queues.of(row).app;
-      if ((appId ?? id) !== id || !this.#matches(row, filter, conditions, wanted)) continue;
+      if ((appId ?? id) !== id || !this.#matches(row, filter, conditions, wanted) || !isWanted(row)) continue;
       const isShown = mayView(id);
       const run = isShown || !hasHidden ? this.#views.run(runs.id.get(row)) : undefined;
       if (run === undefined) continue;
@@ -152,12 +154,12 @@ export class RunSearch {
 
   /** Returns the filter's indexed conditions. A run meets one if it has any of its terms. */
   #conditions(filter: taskd.RunFilter, shard: number): Set<number>[] {
-    const { key, parents, withDescendants } = filter;
+    const { key, parents, withDescendants, onlyUnprepared } = filter;
     const { terms } = this.#state.runs;
-    const conditions = labelChoicesOf(filter).map(({ name, values }) =>
+    const conditions = (onlyUnprepared ? [] : labelChoicesOf(filter)).map(({ name, values }) =>
       values.map((value) => terms.findLabel({ name, value })),
     );
-    if (key !== '') conditions.push([terms.findKey(key)]);
+    if (key !== '' && !onlyUnprepared) conditions.push([terms.findKey(key)]);
     const below = (name: taskd.RunName): number[] =>
       terms.findParent(name, shard).concat(withDescendants ? terms.findAncestor(name, shard) : []);
     if (parents.length > 0) conditions.push((parents as taskd.RunName[]).flatMap(below));

@@ -9,7 +9,7 @@ import { nextSpec } from '../derived/attempt-settings.js';
 import { backfillEndMs } from '../derived/backfills.js';
 import { isCutOffByErasure, mayUndo, servesUndoing } from '../derived/cut-offs.js';
 import { auditedRuns, type ExpiryQuery, expiredRuns } from '../derived/expiry.js';
-import { computedBits } from '../derived/fixed-settings.js';
+import { computedBits, lackedBits, taskOf } from '../derived/fixed-settings.js';
 import { appliedSettings } from '../derived/job-settings.js';
 import { type JournalView, journalHeadOf, journalView } from '../derived/journal-view.js';
 import { isJobFailing } from '../derived/repeated-failures.js';
@@ -40,7 +40,7 @@ import { StopFact } from '../tables/runs/stop-facts.js';
 import type { ShardState } from '../tables/shard-state.js';
 import type { Refusal } from '../tables/submissions/submit-rules.js';
 import { appliedPolicy, declaredPolicy, isLimiting } from '../tables/tasks/applied-limits.js';
-import type { TaskTable } from '../tables/tasks/task-table.js';
+import type { TaskEntry, TaskTable } from '../tables/tasks/task-table.js';
 import { Backlogs } from './backlogs.js';
 import { type BudgetQuery, budgetViews } from './budget-views.js';
 import { demands } from './demand.js';
@@ -553,13 +553,29 @@ export class Views {
     isIn: (appId: number) => boolean,
     by = '',
   ): Pick<taskd.ISearchRunsResponse, 'unpreparedTasks' | 'hasTasks'> {
-    const bits = searchedSettings(filter, by).reduce((all, name) => all | Bit[name], 0);
+    const bits = searchedBits(filter, by);
     if (bits === 0) return {};
-    const named = this.#owner.preparations
-      .unfinished()
-      .filter(({ appId, current }) => isIn(appId) && computedBits(current) & bits);
+    const named = this.#preparing(bits).filter(({ appId }) => isIn(appId));
     const unpreparedTasks = named.slice(0, unpreparedMax).map(({ name }) => name);
     return { unpreparedTasks, hasTasks: [...this.#state.tasks.appIds()].some(isIn) };
+  }
+
+  /** Returns the test of a row for `RunFilter.only_unprepared`, or undefined if no run can pass it. */
+  unpreparedTest(filter: taskd.RunFilter): ((row: number) => boolean) | undefined {
+    const state = this.#state;
+    const bits = searchedBits(filter);
+    const tasks = new Set(this.#preparing(bits));
+    if (tasks.size === 0) return undefined;
+    return (row) => {
+      const task = state.runs.isWaiting(row) ? taskOf(state, row) : undefined;
+      if (task === undefined || !tasks.has(task)) return false;
+      return (lackedBits(state, row, task) & computedBits(task.current) & bits) !== 0;
+    };
+  }
+
+  /** The tasks that compute one of these settings, and may have runs that still lack it. */
+  #preparing(bits: number): TaskEntry[] {
+    return this.#owner.preparations.unfinished().filter(({ current }) => computedBits(current) & bits);
   }
 
   /** True if this shard has unfinished runs of a task that has limits in `tasks`. */
@@ -826,4 +842,8 @@ export class Views {
       waitReason: job.paused ? undefined : this.#dependencies.waitReason(job, this.#state.logClock.nowMs),
     };
   }
+}
+
+function searchedBits(filter: taskd.RunFilter, by = ''): number {
+  return searchedSettings(filter, by).reduce((all, name) => all | Bit[name], 0);
 }

@@ -558,7 +558,7 @@ export class RunCreator {
     runs.terms.setLabels(row, labels);
     this.preparer.labelsAdded(row, added);
     if (form === undefined) return;
-    this.preparer.argumentsChanged(row);
+    this.preparer.argumentsChanged(row, { keepsLabels: this.#state.rules >= replayRulesCancels });
     const id = runs.id.get(row);
     const { app, processor, route, index } = queues.of(row);
     runs.setArgumentsAt(row, id);

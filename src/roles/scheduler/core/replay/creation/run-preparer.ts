@@ -249,8 +249,11 @@ export class RunPreparer {
 
   // What makes a run's settings outdated. Call these before `created` or `review`.
 
-  /** The run has other arguments than those from which its settings were computed. */
-  argumentsChanged(row: number): void {
+  /**
+   * The run has other arguments than those from which its settings were computed. With `keepsLabels`, it has its labels until
+   * new ones are computed, so that an erasure finds it even if its arguments are refused.
+   */
+  argumentsChanged(row: number, { keepsLabels }: { readonly keepsLabels?: boolean } = {}): void {
     const { runs, specs } = this.#state;
     const spec = specs.at(runs.spec.get(row));
     if ((spec.inherited & computableBits) === 0) return;
@@ -259,7 +262,7 @@ export class RunPreparer {
     // With the new labels, it can have the budgets that it went without.
     if (labelValue(runs.terms.labelsOf(row), lackLabelOf('uses').name) !== undefined) bits |= Bit.uses;
     // A search for the labels of the other arguments must not find this run.
-    if (current !== undefined && bits & spec.inherited & Bit.labels)
+    if (!keepsLabels && current !== undefined && bits & spec.inherited & Bit.labels)
       runs.terms.setLabels(row, fixedLabels(runs.terms.labelsOf(row), spec, []));
     this.#outdate(row, bits);
   }
