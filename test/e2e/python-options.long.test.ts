@@ -12,8 +12,19 @@ import t from '../support/tap.js';
 const python = await installPackage();
 const program = join(root, 'clients', 'python', 'tests', 'table_calls.py');
 
-/** These never reach a scheduler. test_client.py and test_erasure.py cover them. */
-const localParameters = ['bulk_runs(with_erased)', 'count(limit)', 'count(within)', 'result(timeout)'];
+/**
+ * These never reach a scheduler. test_client.py and test_erasure.py cover them.
+ * test_erasure.py covers `with_undo_incomplete`.
+ */
+const localParameters = [
+  'bulk_runs(with_erased)',
+  'bulk_runs(with_undo_incomplete)',
+  'count(limit)',
+  'count(within)',
+  'erase(with_undo_incomplete)',
+  'remove_app(with_undo_incomplete)',
+  'result(timeout)',
+];
 
 for (const client of ['Client', 'AsyncClient']) {
   t.test(`each option arrives through Python's ${client}`, async (t) => {
