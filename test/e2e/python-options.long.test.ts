@@ -12,10 +12,7 @@ import t from '../support/tap.js';
 const python = await installPackage();
 const program = join(root, 'clients', 'python', 'tests', 'table_calls.py');
 
-/**
- * These never reach a scheduler. test_client.py and test_erasure.py cover them.
- * test_erasure.py covers `with_undo_incomplete`.
- */
+/** These never reach a scheduler. test_client.py and test_erasure.py cover them. */
 const localParameters = [
   'bulk_runs(with_erased)',
   'bulk_runs(with_undo_incomplete)',
