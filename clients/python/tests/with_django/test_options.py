@@ -32,7 +32,7 @@ def backend(**options: Any) -> override_settings:
 
 
 def test_a_task_overrides_each_option_of_its_backend() -> None:
-    names = RunOptions.__optional_keys__ - {"priority", "run_at", "tags"}
+    names = RunOptions.__optional_keys__ - {"priority", "run_at", "tags", "debounce"}
     defaults, own = ({name: f"{name} of the {owner}" for name in names} for owner in ("backend", "task"))
     with backend(**defaults, tags=["gpu"]):
         assert submission(decline, "no").items() >= {**defaults, "tags": ["default", "gpu"]}.items()
