@@ -38,10 +38,7 @@ export function supersededBits(task: TaskEntry, { version }: Job): number {
 }
 
 /** See `JobView.applied`. */
-export function appliedSettings(
-  state: State & LimitState & Tables<'rules'>,
-  job: Job,
-): taskd.AppliedSettings.$Properties | null {
+export function appliedSettings(state: State & LimitState, job: Job): taskd.AppliedSettings.$Properties | null {
   const { processor, priority, policy: stored } = job.put!;
   const task = state.tasks.find(job.appId, processor);
   if (task?.current === undefined) return null;
@@ -50,7 +47,7 @@ export function appliedSettings(
   // A function gives the same result for the same arguments, as far as the server can tell.
   const computed = computedBits(task.current);
   const superseded = supersededBits(task, job) & spec.inherited & fixedBits & ~computed;
-  const bits = withoutOwn(state, task, unsettledBits(spec, task) | superseded, spec, priority, own);
+  const bits = withoutOwn(task, unsettledBits(spec, task) | superseded, spec, priority, own);
   const policy = fixedPolicy(own, spec, task.current, noComputed, bits);
   const labels = stored?.labels ?? [];
   const { concurrency, rate = null, share } = limitsOf(state, job);
