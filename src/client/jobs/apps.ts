@@ -378,7 +378,7 @@ export class Apps<T extends TaskMap<T> = AnyTasks> {
         // Reading all unfinished runs takes long, so a plain removal does it only if the shard finds an undoing at stake.
         const { stored } = await remove().catch(async (error: unknown) => {
           if (erase || !isTaskdError(error, ErrorCode.CONFLICT)) throw error;
-          completed(await this.#runs.erasing((eraser) => eraser.cancelRunsOf(appName)), 'the removal');
+          completed(await this.#runs.erasing((eraser) => eraser.cancelRunsOf(appName)), 'the removal is not complete');
           deadline.renew();
           return remove();
         });

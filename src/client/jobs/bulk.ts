@@ -498,7 +498,7 @@ export class Bulk {
     if (!isStopped || isStuck) {
       const gaps = { undoing: [...undoing], notUndone: [...notUndone], busy: [...busy], missedTasks };
       checkComplete(
-        plan.isErasure ? 'the erasure' : 'the action',
+        plan.isErasure ? 'the erasure is not complete' : 'the action is not complete',
         { ...gaps, undoIncomplete: result.undoIncomplete },
         result,
       );

@@ -41,23 +41,24 @@ export interface Gaps {
   readonly undoIncomplete?: readonly string[] | undefined;
 }
 
-/** Throws an `IncompleteError` if there is a gap. `what` names the action. @internal */
-export function checkComplete(what: string, gaps: Gaps, progress?: BulkProgress): void {
+/** Throws an `IncompleteError` if there is a gap. `summary` says which action is not complete. @internal */
+export function checkComplete(summary: string, gaps: Gaps, progress?: BulkProgress): void {
   const { undoing = [], notUndone = [], busy = [], missedTasks = [], undoIncomplete = [] } = gaps;
   const causes = [
     undoing.length > 0 &&
-      `it would cut off the undoing of ${named(undoing)}: repeat it later, or with force to skip that undoing`,
+      `because it would cut off the undoing of ${named(undoing)}: repeat it later, or with force to skip that undoing`,
     notUndone.length > 0 &&
-      `the undoing of ${named(notUndone)} is incomplete, and only the stored steps tell what is left: finish it by a replay, ` +
+      `because the undoing of ${named(notUndone)} is incomplete, and only the stored steps tell what is left: finish it by a replay, ` +
         'or by hand and then repeat the erasure with withUndoIncomplete (taskctl: --with-undo-incomplete)',
-    busy.length > 0 && `these runs were busy, and may meet the conditions again: ${named(busy)}: repeat it later`,
+    busy.length > 0 &&
+      `because these runs were busy, and may meet the conditions again: ${named(busy)}: repeat it later`,
     missedTasks.length > 0 &&
-      `no worker has computed the labels and keys of some runs of ${missedTasks.join(', ')} yet: ` +
+      `because no worker has computed the labels and keys of some runs of ${missedTasks.join(', ')} yet: ` +
         'start the workers of these tasks, and repeat it',
   ].filter(Boolean);
   if (causes.length === 0) return;
   const note = undoIncomplete.length === 0 ? '' : `. Erased with an incomplete undoing: ${named(undoIncomplete)}`;
-  const problem = `${what} is not complete, because ${causes.join('. Also, ')}${note}`;
+  const problem = `${summary}, ${causes.join('. Also ')}${note}`;
   throw new IncompleteError(problem, [...undoing, ...notUndone, ...busy], progress);
 }
 

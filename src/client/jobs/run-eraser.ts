@@ -68,8 +68,8 @@ export interface ErasureOutcome extends Erased {
 }
 
 /** Throws an `IncompleteError` if the erasure has spared runs. @internal */
-export function completed(outcome: ErasureOutcome, what = 'the erasure'): Erased {
-  checkComplete(what, outcome);
+export function completed(outcome: ErasureOutcome, summary = 'the erasure is not complete'): Erased {
+  checkComplete(summary, outcome);
   return { undoIncomplete: outcome.undoIncomplete };
 }
 

@@ -56,7 +56,7 @@ t.test('a message in Chinese has no English', async (t) => {
   };
   for (const kind of [...alarmKinds, 'test', 'stalled', 'unregistered', 'unhealthy']) {
     const text = `${textOf(kind, false, { error: 'cancelled with force' })}${textOf(kind, true)}`;
-    t.notMatch(text.replace(/taskctl[ a-z]+|taskd|Broker/g, ''), /[a-z]/i, kind);
+    t.notMatch(text.replace(/taskctl[ a-z]+|--[a-z]+|taskd|Broker/g, ''), /[a-z]/i, kind);
   }
   const reason = reasonMessage({ code: 'groupStuck', lag: 7, time: '2030-01-01T20:00:00.000Z' });
   t.match(

@@ -87,7 +87,7 @@ async function selectIds({ client }: CommandContext, given: readonly string[]): 
       progress = { ...progress, done, ...(incomplete.size > 0 && { undoIncomplete: [...incomplete] }) };
       onProgress?.(progress);
     }
-    checkComplete('the erasure', { undoing: [...undoing], notUndone: [...notUndone] }, progress);
+    checkComplete('the erasure is not complete', { undoing: [...undoing], notUndone: [...notUndone] }, progress);
     return progress;
   };
   return { ids, apply };
