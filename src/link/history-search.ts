@@ -27,7 +27,11 @@ export function entryFromHistory(brokers: Ask, id: string, deadline?: Deadline):
 }
 
 /** Returns the replay of a dead run without its values, if the history has it. Throws like `entryFromHistory`. @internal */
-export async function replayFromHistory(brokers: Ask, { id, app }: Run, deadline: Deadline): Promise<Run | undefined> {
+export async function replayFromHistory(
+  brokers: Ask,
+  { id, app = '' }: Pick<Run, 'id'> & Partial<Pick<Run, 'app'>>,
+  deadline: Deadline,
+): Promise<Run | undefined> {
   const entry = await firstEntry(brokers, { app, replayOf: id }, deadline);
   return entry && runOf(entry.run as taskd.RunView);
 }

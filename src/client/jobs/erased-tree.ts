@@ -87,7 +87,10 @@ export class ErasedTree {
     return this.#selected.has(id);
   }
 
-  /** The topmost selected runs above these. If an expired run hides the way up, that may be any of them. */
+  /**
+   * The topmost selected runs above these, and the selected runs of their chains of replays. If an expired run hides the
+   * way up, that may be any of them.
+   */
   topsOf(runs: readonly Target[]): readonly Target[] {
     const tops = new Set<Target>();
     for (let run of runs) {
@@ -95,7 +98,21 @@ export class ErasedTree {
       if (!this.isSelected(run)) return this.runs;
       tops.add(run);
     }
-    return [...tops];
+    return tops.size === 0 ? [] : this.#withChains(tops);
+  }
+
+  #withChains(runs: Iterable<Target>): Target[] {
+    const chainIds = (run: Target): string[] => [run.id, ...earlierIds(run)];
+    const linked = Map.groupBy(
+      this.runs.flatMap((run) => chainIds(run).map((id) => ({ id, run }))),
+      ({ id }) => id,
+    );
+    const found = new Set(runs);
+    for (const id of found.values().flatMap(chainIds)) {
+      for (const { run } of linked.get(id) ?? []) found.add(run);
+      linked.delete(id);
+    }
+    return [...found];
   }
 
   #parentOf({ parent }: Target): Target | undefined {
@@ -106,3 +123,7 @@ export class ErasedTree {
 /** The dead letters that the run replays. @internal */
 export const formerIds = ({ originals, replayOf }: Target): readonly string[] =>
   originals ?? (replayOf === undefined ? [] : [replayOf]);
+
+/** Like `formerIds`, but always has the latest one, which `originals` lacks in a very long chain. @internal */
+export const earlierIds = ({ originals = [], replayOf }: Target): readonly string[] =>
+  replayOf === undefined ? originals : [replayOf, ...originals];

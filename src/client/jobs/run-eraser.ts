@@ -9,6 +9,7 @@
  * 4. Erase the children that unfinished runs have created since they were last looked for.
  * 5. Ask the runs that were still at work whether the erasure has cut their undoing off.
  *
+ * An id also names the other runs of its chain of replays (see replay-chains.ts). A chain is spared as a whole.
  * A run that has expired hides none of its descendants, because these have the ids of the runs above them.
  */
 
@@ -29,6 +30,7 @@ import { elapse } from '../../runtime/waiting.js';
 import { ErasedTree, formerIds, isUnfinished, type Target, targetOf } from './erased-tree.js';
 import { checkComplete } from './incomplete-error.js';
 import type { OwnRuns } from './own-runs.js';
+import { ReplayChains } from './replay-chains.js';
 import { runFilterOf } from './run-conditions.js';
 import { RunLookup, type RunSources } from './run-lookup.js';
 import { withReplay } from './run-replays.js';
@@ -90,6 +92,7 @@ export class RunEraser {
   readonly #sources: RunSources;
   readonly #log: ShardLog;
   readonly #own: OwnRuns;
+  readonly #chains: ReplayChains;
   /** The shards in which this erasure may write, by shard and app. */
   readonly #places = new Map<string, App>();
 
@@ -100,6 +103,7 @@ export class RunEraser {
     this.#sources = sources;
     this.#log = log;
     this.#own = own;
+    this.#chains = new ReplayChains(sources, this.deadline);
   }
 
   get outcome(): ErasureOutcome {
@@ -111,8 +115,11 @@ export class RunEraser {
     };
   }
 
-  /** Finds a run, also an expired one that has a kept descendant. Otherwise rejects with NOT_FOUND. */
-  async find(id: string): Promise<Target> {
+  /**
+   * Finds a run, also an expired one that has a kept descendant. For an expired one without, it finds the kept replay.
+   * Otherwise rejects with NOT_FOUND.
+   */
+  async #find(id: string): Promise<Target> {
     try {
       return targetOf(await needing('manage', new RunLookup(this.#sources, id).find(this.deadline)));
     } catch (error) {
@@ -122,15 +129,26 @@ export class RunEraser {
         const app = appOfAncestor(found, id);
         return { id, app, state: 'CANCELLED', parent: undefined, replayOf: undefined, hasBegun: true, isErased: true };
       }
-      throw error;
+      const replay = await this.#chains.replayOf({ id });
+      if (replay === undefined) throw error;
+      return targetOf(replay);
     }
   }
 
-  /** Like `find`. For a duplicate, it adds the run that has executed in its place, if that is still kept. */
-  async findWithFirst(id: string): Promise<Target[]> {
-    const run = await this.find(id);
-    const first = run.duplicateOf === undefined ? undefined : await unlessNotFound(this.find(run.duplicateOf));
-    return first === undefined ? [run] : [run, first];
+  /** Finds the runs, for a duplicate also the run that has executed in its place, and the chains of all these. */
+  async findNamed(ids: readonly string[]): Promise<Target[]> {
+    const withFirst = async (id: string): Promise<Target[]> => {
+      const run = await this.#find(id);
+      const first = run.duplicateOf === undefined ? undefined : await unlessNotFound(this.#find(run.duplicateOf));
+      return first === undefined ? [run] : [run, first];
+    };
+    return this.#chains.around((await Promise.all(ids.map(withFirst))).flat());
+  }
+
+  /** Erases what `findNamed` finds. An erased dead letter can't be replayed, so the chains stop growing. */
+  async eraseNamed(ids: readonly string[]): Promise<void> {
+    do await this.erase(() => this.findNamed(ids));
+    while (await this.#chains.haveGrown());
   }
 
   /**
@@ -190,13 +208,15 @@ export class RunEraser {
 
   /** The steps of such a run are the only record of the effects that remain. */
   async #spareNotUndone(runs: readonly Target[]): Promise<Target[]> {
-    const flagged = this.#withUndoIncomplete ? [] : runs.filter((run) => run.isUndoIncomplete && !run.isErased);
-    const check = async ({ id, state }: Target): Promise<void> => {
-      if (!deadStates.includes(state)) return void this.#notUndone.add(id);
-      // A dead letter keeps its flag when a replay finishes the undoing.
-      const dead = await unlessNotFound(new RunLookup(this.#sources, id).find(this.deadline));
-      const run = dead && (await withReplay(this.#sources, dead));
-      (run?.isUndoIncomplete ? this.#notUndone : this.#undone).add(id);
+    const flagged = runs.filter((run) => run.isUndoIncomplete);
+    const check = async ({ id, state, isErased }: Target): Promise<void> => {
+      if (deadStates.includes(state)) {
+        // A dead letter keeps its flag when a replay finishes the undoing.
+        const dead = await unlessNotFound(new RunLookup(this.#sources, id).find(this.deadline));
+        const run = dead && (await withReplay(this.#sources, dead));
+        if (!run?.isUndoIncomplete) return void this.#undone.add(id);
+      }
+      if (!isErased && !this.#withUndoIncomplete) this.#notUndone.add(id);
     };
     const size = pageSize(this.#sources.schedulers, readsMax);
     for (let from = 0; from < flagged.length; from += size) {

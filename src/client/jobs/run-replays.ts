@@ -1,5 +1,5 @@
 /** What has become of a dead run since its end. Its own record never changes, so this asks for its replays. */
-import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import { unlessNotFound } from '../../base/errors.js';
 import type { Deadline } from '../../link/deadline.js';
 import { replayFromHistory } from '../../link/history-search.js';
 import { errorCopies, finalStates, type Run, runOf } from '../../model/run.js';
@@ -24,13 +24,16 @@ export async function withReplay(sources: RunSources, dead: Run): Promise<Run> {
 }
 
 async function replayOf(sources: RunSources, dead: Run, deadline: Deadline): Promise<Run | undefined> {
-  const { shard, fields } = new RunLookup(sources, dead.id);
-  try {
-    const answer = await sources.schedulers.ask(shard, getRun, { ...fields, wantsReplay: true }, deadline);
-    const found = runOf(answer.run as taskd.RunView);
-    return found.id === dead.id ? undefined : found;
-  } catch (error) {
-    if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-    return replayFromHistory(sources.brokers, dead, deadline);
-  }
+  const found = await replayOrRun(sources, dead.id, deadline);
+  if (found === undefined) return replayFromHistory(sources.brokers, dead, deadline);
+  return found.id === dead.id ? undefined : found;
+}
+
+/** Asks the shard for a run's replay, or for the run if it has none. Undefined: only the history can tell. @internal */
+export async function replayOrRun(sources: RunSources, id: string, deadline: Deadline): Promise<Run | undefined> {
+  const { shard, fields } = new RunLookup(sources, id);
+  const answer = await unlessNotFound(
+    sources.schedulers.ask(shard, getRun, { ...fields, wantsReplay: true }, deadline),
+  );
+  return answer && runOf(answer.run as taskd.RunView);
 }

@@ -598,19 +598,21 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * result, error, steps, signals, log, output, key or labels. Their ids, times and states stay. The bytes leave the disks within
    * a day, or with `apps.wipe`.
    *
+   * A dead letter and its replays have copies of the same values, so the id of any of them erases them all.
+   *
    * An unfinished run is cancelled first, and the call waits for up to 10 s while it undoes its steps. If a run needs
    * longer, the call erases nothing, and rejects with CONFLICT, which names that run. Repeat it later, or give `force`.
    * It also rejects if one of the runs has `isUndoIncomplete`, unless you give `withUndoIncomplete`. See `IncompleteError`.
    *
    * The token needs `manage` for the app of the run and for those of its children. If the call
-   * fails, repeat it. If the run has expired, this erases the descendants that are still kept. Rejects with NOT_FOUND if
+   * fails, repeat it. If the run has expired, this erases its replay and its descendants, if they are still kept. Rejects with NOT_FOUND if
    * the run is unknown and has none.
    */
   async erase(id: string, options: EraseOptions = {}): Promise<Erased> {
     checkOptions(options, 'runs.erase', eraseNames);
     checkBoolean(options.withUndoIncomplete, 'withUndoIncomplete');
     checkBoolean(options.force, 'force');
-    return completed(await this.erasing((eraser) => eraser.erase(() => eraser.findWithFirst(id)), options));
+    return completed(await this.erasing((eraser) => eraser.eraseNamed([id]), options));
   }
 
   /** See phased-change.ts. @internal */

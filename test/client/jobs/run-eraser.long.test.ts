@@ -88,7 +88,7 @@ t.test('the erasure of a replay reaches the children that it has taken over', (t
     const second = await client.dead.replay(id);
     await elapse(1_000);
     await client.runs.erase((await client.dead.replay(second.id)).id);
-    t.same(await kept(client), [second.id, id]);
+    t.same(await kept(client), []);
   }),
 );
 

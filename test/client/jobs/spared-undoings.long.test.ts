@@ -182,10 +182,10 @@ t.test('a run that begins after the erasure has read it is not cut off either', 
     let isFirst = true;
     await client.runs.erasing((eraser) =>
       eraser.erase(async () => {
-        const target = await eraser.find(id);
+        const targets = await eraser.findNamed([id]);
         if (isFirst) await worker(processors).then(() => elapse(3_000));
         isFirst = false;
-        return [target];
+        return targets;
       }),
     );
     t.same([bank.tries, await kept(client)], [2, []]);

@@ -147,7 +147,7 @@ export const run = {
   ],
   purgeSure: ['Purge {0}? Purged runs cannot be replayed.', '丢弃 {0}？之后无法重放。'],
   eraseSure: [
-    'Erase {0}, with all children? Unfinished runs are cancelled. Arguments, results, steps, logs and labels are removed for good.',
-    '擦除 {0} 及全部子运行？未结束的运行会被取消。参数、结果、步骤、日志和标记将被永久移除。',
+    'Erase {0}, with all children, its replays and the dead letters that it replays? Unfinished runs are cancelled. Arguments, results, steps, logs and labels are removed for good.',
+    '擦除 {0} 及其全部子运行、重放和被它重放的死信？未结束的运行会被取消。参数、结果、步骤、日志和标记将被永久移除。',
   ],
 } as const;

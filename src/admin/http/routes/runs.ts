@@ -278,7 +278,8 @@ export const runRoutes: readonly Route[] = [
     method: 'POST',
     path: '/runs/{id}/erase',
     id: 'eraseRun',
-    summary: 'Erase the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.',
+    summary:
+      'Erase the values, steps, log and labels of a run, its children, its replays and the dead letters that it replays. An unfinished run is cancelled first.',
     body: eraseBody,
     status: 204,
     answer: erased,

@@ -5,7 +5,7 @@ import { definedFields } from '../../../base/options.js';
 import type { RunSearch } from '../../../client/client.js';
 import type { BulkProgress, Selection } from '../../../client/jobs/bulk.js';
 import { checkComplete } from '../../../client/jobs/incomplete-error.js';
-import type { EraseOptions, RunEraser } from '../../../client/jobs/run-eraser.js';
+import type { EraseOptions } from '../../../client/jobs/run-eraser.js';
 import { retentionMsMax, retentionMsMin } from '../../../model/erasure.js';
 import { type Run, type RunState, runStates } from '../../../model/run.js';
 import { pageSize } from '../../../runtime/paging.js';
@@ -44,6 +44,7 @@ Examples:
   taskctl runs erase --app shop --label tenant=acme --dry-run
   taskctl runs erase --app shop --label tenant=acme --yes
 
+An id also erases the run's replays, and the dead letters that it replays.
 With --label, it names the other apps that have runs with these labels.
 With only --label or --job, removed jobs that match are erased from the audit trail too.
 The bytes leave the disks within a day, or with "taskctl apps wipe".`,
@@ -66,21 +67,28 @@ The bytes leave the disks within a day, or with "taskctl apps wipe".`,
     });
 }
 
-/** Rejects if one of the runs doesn't exist, so that nothing is erased after a typing mistake. */
+/**
+ * Selects the runs with the dead letters and replays that are erased with them. Rejects if one of the runs doesn't exist,
+ * so that nothing is erased after a typing mistake.
+ */
 async function selectIds({ client }: CommandContext, given: readonly string[]): Promise<Selection> {
-  const ids = [...new Set(given)];
+  const named = new Set<string>();
+  for (const id of given) {
+    if (named.has(id)) continue;
+    await client.runs.erasing(async (eraser) => {
+      for (const run of await eraser.findNamed([id])) named.add(run.id);
+    });
+  }
+  const ids = [...named];
   const size = pageSize(client, parallelMax);
   const steps = Array.from({ length: Math.ceil(ids.length / size) }, (_, i) => ids.slice(i * size, (i + 1) * size));
-  for (const id of ids) await client.runs.erasing(async (eraser) => void (await eraser.find(id)));
   const apply: Selection['apply'] = async ({ signal, onProgress, force, withUndoIncomplete } = {}) => {
     let progress: BulkProgress = { total: ids.length, done: 0, skipped: 0 };
     const [incomplete, undoing, notUndone] = [new Set<string>(), new Set<string>(), new Set<string>()];
     for (const step of steps) {
       if (signal?.aborted) break;
-      const erase = (eraser: RunEraser): Promise<void> =>
-        eraser.erase(() => Promise.all(step.map((id) => eraser.find(id))));
-      const outcome = await client.runs.erasing(erase, { force, withUndoIncomplete });
-      const done = progress.done + step.length - outcome.spared.length;
+      const outcome = await client.runs.erasing((eraser) => eraser.eraseNamed(step), { force, withUndoIncomplete });
+      const done = progress.done + step.filter((id) => !outcome.spared.includes(id)).length;
       for (const id of outcome.notUndone) notUndone.add(id);
       for (const id of outcome.undoIncomplete) incomplete.add(id);
       for (const id of outcome.undoing) undoing.add(id);

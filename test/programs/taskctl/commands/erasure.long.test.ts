@@ -207,3 +207,14 @@ t.test('an erasure names the runs that still undo their steps, and --force erase
     t.match(await taskctl(stage, `runs erase ${undoing} --yes --force`), { code: 0, err: /effects may remain/ });
   }),
 );
+
+t.test('an erasure by id counts and erases a dead letter with its replay', (t) =>
+  onStage(async (stage) => {
+    const { runs, dead } = stage.client;
+    await stage.worker(processors);
+    const { id } = await runs.result(await submit(stage, 'fail --args 7'));
+    const replay = await runs.result((await dead.replay(id)).id);
+    t.match(await taskctl(stage, `runs erase ${id}`, 'y'), { code: 0, err: /2 runs/, out: /2 runs/ });
+    t.match(await runs.get(replay.id), { isErased: true });
+  }),
+);

@@ -380,6 +380,8 @@ class Client(Sender):
     def erase(self, run_id: str, *, force: bool = False, with_undo_incomplete: bool = False) -> Erased:
         """Erases the values, steps, log and labels of a run and its children. An unfinished run is cancelled first.
 
+        A dead letter and its replays have copies of the same values, so the id of any of them erases them all.
+
         If a run has not undone its steps after 10 s, this raises `Incomplete` and erases nothing. With `force`, it
         erases the run all the same, so its effects may remain. It also raises if one of the runs has ended with
         `is_undo_incomplete`, unless you pass `with_undo_incomplete`.
