@@ -35,6 +35,7 @@ import {
 import type { JobPolicy, JobReference, RunPolicy } from './policy.js';
 import type { Submitted } from './run.js';
 import { type Costs, type Labels, submissionOverlap } from './setting-catalogue.js';
+import { switchable } from './setting-origins.js';
 import type { StandardSchema } from './standard-schema.js';
 import type { AnySends, Received, Receiving, Sent } from './task-sends.js';
 import type { AnyTasks, ResultValue } from './tasks.js';
@@ -410,7 +411,7 @@ function withOptions(work: Fields, options: object): Fields {
   if ((options as SubmitOptions).runAtMs !== undefined) delete work['delayMs'];
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || name === 'signal') continue;
-    if (value === null && (name === 'idempotencyKey' || name === 'debounce' || name === 'overlap')) {
+    if (value === null && (switchable as readonly string[]).includes(name)) {
       delete work[name];
       if (name === 'idempotencyKey') delete work['idempotencyMs'];
       continue;

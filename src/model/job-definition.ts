@@ -35,7 +35,7 @@ import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 import { checkedTraceparent } from './trace-option.js';
 import { lacksBody } from './values/detached.js';
 import { payloadOf } from './values/encoded.js';
-import { defaultBits, markedOrigins, withoutSwitchedOff } from './work-origins.js';
+import { defaultBits, markedOrigins, switchesOff, withoutSwitchedOff } from './work-origins.js';
 
 // Replay checks these limits too, so a change needs new replay rules.
 export const priorityMax: number = catalogue.priority.max!;
@@ -392,7 +392,7 @@ export function runSubmit(
   items?: number,
 ): taskd.RunSubmit.$Properties {
   let submission = checkOptions(options, 'a submission', submissionNames, submissionRemedies);
-  if (submission.debounce === null || submission.overlap === null) submission = withoutSwitchedOff(submission);
+  if (switchesOff(submission)) submission = withoutSwitchedOff(submission);
   checkNewProcessor(submission.processor);
   const { delayMs } = submission;
   const runAtMs = submission.runAtMs === undefined ? undefined : Math.ceil(dueInstantMs(submission.runAtMs, 'runAtMs'));

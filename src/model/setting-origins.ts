@@ -21,6 +21,18 @@ export const Bit = Object.fromEntries(inheritable.map((name, i) => [name, 1 << i
   Record<Inheritable, number>
 >;
 
+/** These concern the submit of a single run. Null switches them off. */
+export const switchable = ['idempotencyKey', 'delayMs', 'overlap', 'debounce'] as const;
+
+/** All items of a map share one submit. Says which `switchable` settings of its task it would lose, or returns ''. */
+export function mapRefusal(task: string, isLost: (name: (typeof switchable)[number]) => boolean): string {
+  const lost = switchable.filter(isLost);
+  if (lost.length === 0) return '';
+  const off = lost.map((name) => `${name}: null`).join(', ');
+  const remedy = `submit the items with submitMany, or switch that off with { ${off} } (HTTP: "switchedOff")`;
+  return `task "${task}" has ${lost.join(' and ')}, which a map can't apply to each item: ${remedy}`;
+}
+
 /** The value of `RunSubmit.followsTask` with which a run also takes its task's delay, overlap and debounce. */
 export const followsWholeTask = 2;
 

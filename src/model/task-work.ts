@@ -16,11 +16,12 @@ import {
 } from './declared-task.js';
 import { type JobDefinition, jobNames, type Submission } from './job-definition.js';
 import type { PayloadFormat } from './payload.js';
+import { mapRefusal, switchable } from './setting-origins.js';
 
 /** These need a key, so they wait with it until a worker has computed it. */
 const needingKey = ['concurrency', 'rate', 'share', 'ordered', 'overlap', 'strategy'];
 /** A map is one submission of many runs, so it can't apply these to each. */
-const ofSingleRuns = ['idempotencyKey', 'idempotencyMs', 'debounce', 'overlap', 'delayMs', 'summary', 'allowFailures'];
+const ofSingleRuns = [...switchable, 'idempotencyMs', 'summary', 'allowFailures'];
 const notInMaps = ['parts', 'broadcast'];
 
 const noSettings: Fields = {};
@@ -69,6 +70,9 @@ export async function namedMap(
         `task "${processor.name}" has ${conflict}, which a part of a map can't have: use client.submitMany`,
       );
     }
+    // The server checks this too, but it may not know the task yet.
+    const refusal = mapRefusal(processor.name, (name) => Boolean(all[name]) && options[name] === undefined);
+    if (refusal !== '') throw invalid(refusal);
     // The parent can't be ordered. The server gives each part its place.
     const settings = fieldsWhere(constants(all, options), (name) => !ofSingleRuns.includes(name) && name !== 'ordered');
     submission = withSettings(settings, options);

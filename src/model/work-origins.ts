@@ -2,7 +2,7 @@
 
 import { attemptsDefault } from './retry-defaults.js';
 import { isSet } from './setting-catalogue.js';
-import { Bit, type Inheritable, isOwn, type Origins } from './setting-origins.js';
+import { Bit, type Inheritable, isOwn, type Origins, switchable } from './setting-origins.js';
 
 /** The settings whose default a record can't tell from an absent value. */
 interface Defaultable {
@@ -85,12 +85,18 @@ export function overridden(origins: Origins, options: object): Origins {
   };
 }
 
-/** Returns a submission by name without the `debounce` and `overlap` that it switches off with null. @internal */
-export function withoutSwitchedOff<W extends { readonly debounce?: unknown; readonly overlap?: unknown }>(work: W): W {
-  const { debounce, overlap } = work;
+type Switches = { readonly [Name in (typeof switchable)[number]]?: unknown };
+
+/** @internal */
+export const switchesOff = ({ idempotencyKey, delayMs, overlap, debounce }: Switches): boolean =>
+  idempotencyKey === null || delayMs === null || overlap === null || debounce === null;
+
+/** Returns a submission by name without the settings that it switches off. @internal */
+export function withoutSwitchedOff<W extends Switches>(work: W): W {
+  const off = switchable.filter((name) => work[name] === null);
   const { explicit, ...origins } = markedOrigins(work) ?? { inherited: 0, explicit: defaultBits(work) };
-  const rest = { ...work, debounce: debounce ?? undefined, overlap: overlap ?? undefined };
-  return withOrigins(rest, { ...origins, explicit: explicit | bitsWhere({ debounce, overlap }, isNull) });
+  const rest = { ...work, ...Object.fromEntries(off.map((name) => [name, undefined])) };
+  return withOrigins(rest, { ...origins, explicit: explicit | bitsOf(off) });
 }
 
 /** The check of the setting refuses anything but an object. */

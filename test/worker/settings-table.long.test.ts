@@ -140,6 +140,7 @@ const twice =
   (scene) =>
     Promise.all([start(scene, 1), start(scene, 2)]);
 const named = ({ name }: DeclaredTask, n: number) => ({ processor: name, arguments: n });
+const switchedOff = { idempotencyKey: null, debounce: null, overlap: null, delayMs: null };
 /** A job that fires once, soon after the start. */
 const once = { afterEndMs: 3_000_000 };
 
@@ -202,6 +203,9 @@ const ways = {
   },
   call: { start: twice(({ inFlow, task }, n) => inFlow(({ call }) => call('child', task, n))) },
   map: { start: ({ client, task }) => client.runs.map(app, { processor: task, items: [1, 2] }) },
+  'map that switches off': {
+    start: ({ client, task }) => client.runs.map(app, { processor: task, items: [1, 2], ...switchedOff }),
+  },
   summary: {
     start: twice(({ client, task }, n) =>
       client.runs.map(app, { processor: 'nothing', items: [0], summary: task, arguments: n }),
@@ -237,6 +241,9 @@ const ways = {
   },
   'call by name': { start: twice(({ inFlow, task }, n) => inFlow(({ call }) => call('child', named(task, n)))) },
   'map by name': { start: ({ client, task }) => client.runs.map(app, { processor: task.name, items: [1, 2] }) },
+  'map by name that switches off': {
+    start: ({ client, task }) => client.runs.map(app, { processor: task.name, items: [1, 2], ...switchedOff }),
+  },
   'job by name': {
     start: twice(({ client, task }, n) => client.jobs.put(app, `${task.name} ${n}`, { ...named(task, n), ...once })),
   },
@@ -253,19 +260,18 @@ interface Exception {
 
 const keys = ['idempotencyKey', 'idempotencyMs'] as const;
 const splits = ['parts', 'broadcast', 'summary', 'allowFailures'] as const;
-const byName = ['submit by name', 'signal by name', 'call by name', 'map by name', 'job by name'] as const;
 const ofJobs = ['jobs.put', 'schedule', 'jobs.run with other arguments', 'jobs.update with other arguments'] as const;
 
 const exceptions: readonly Exception[] = [
   {
     settings: ['debounce', 'overlap', 'delayMs'],
-    ways: ['map by name', 'job by name', 'summary'],
+    ways: ['job by name', 'summary'],
     reason: 'these concern the submit of a single run',
   },
   { settings: ['debounce', 'overlap'], ways: ['call by name'], reason: 'each call needs a child of its own' },
   {
     settings: keys,
-    ways: [...byName.filter((way) => way !== 'submit by name'), 'summary'],
+    ways: ['signal by name', 'call by name', 'job by name', 'summary'],
     reason: 'the run has a key of its own, or must not be replaced by another',
   },
   { settings: ['startWithinMs'], ways: ['summary'], reason: 'its parent has begun' },
@@ -288,18 +294,24 @@ const exceptions: readonly Exception[] = [
   },
   {
     settings: [...keys, 'debounce', 'overlap', 'delayMs'],
-    ways: ['map'],
-    reason: 'these concern a submission, and all items of a map share one',
+    ways: ['map', 'map by name'],
+    isRefused: true,
+    reason: 'all items of a map share one submit, so the caller must switch the setting off',
+  },
+  {
+    settings: [...keys, 'debounce', 'overlap', 'delayMs'],
+    ways: ['map that switches off', 'map by name that switches off'],
+    reason: 'the caller says so',
   },
   {
     settings: splits,
-    ways: ['map'],
+    ways: ['map', 'map that switches off'],
     isRefused: true,
     reason: 'a part has no parts',
   },
   {
     settings: splits,
-    ways: ['map by name', 'summary'],
+    ways: ['map by name', 'map by name that switches off', 'summary'],
     reason: 'a part or a summary has no parts',
   },
   {

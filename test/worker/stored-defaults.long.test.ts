@@ -68,7 +68,7 @@ for (const lines of [1, 2_000]) {
       await client.runs.submit(app, { ...given, processor: 'split' }),
       await client.runs.submit(app, { ...given, processor: 'batch' }),
       await client.jobs.run(app, 'job'),
-      await client.runs.map(app, { processor: 'pay', items: [given.arguments] }),
+      await client.runs.map(app, { processor: 'pay', items: [given.arguments], idempotencyKey: null }),
     ];
     const [first] = await Promise.all(runs.map((run) => client.runs.result(run.id)));
     t.same(seen, Array(6).fill(true));

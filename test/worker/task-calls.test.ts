@@ -41,7 +41,7 @@ t.test('a map takes tasks, and stores nothing unless all arguments fit', (t) =>
     const count = task({ app, name: 'count', schema, idempotencyKey: 'one', run: (text) => text.length });
     const sum = task({ app, name: 'sum', schema: z.number(), run: (factor, { parts }) => factor * parts!.succeeded });
     await work(stage, [count, sum]);
-    const map = { processor: count, items: ['a', 'bc'], summary: sum, arguments: 5 };
+    const map = { processor: count, items: ['a', 'bc'], summary: sum, arguments: 5, idempotencyKey: null };
     await t.rejects(runs.map(app, { ...map, items: ['a', ''] }), invalid(/^item 1: task "count": .*empty/));
     await t.rejects(runs.map(app, { ...map, arguments: '5' as never }), invalid(/^task "sum"/));
     await t.rejects(runs.map('b', map), invalid(/"sum" belongs to the app "a"/));
@@ -51,7 +51,9 @@ t.test('a map takes tasks, and stores nothing unless all arguments fit', (t) =>
     t.same(await runs.list(app), []);
     const ids = [(await runs.map(app, map)).id, (await runs.map(app, { ...map, processor: 'count' })).id];
     for (const id of ids) t.equal((await runs.result(id)).value, 10);
-    t.notOk((await runs.map(app, map)).isDuplicate, "the task's idempotency key is for a single run");
+    t.notOk((await runs.map(app, { ...map, idempotencyKey: 'of the map' })).isDuplicate);
+    const refusal = invalid(/"count" has idempotencyKey, .*submitMany.*{ idempotencyKey: null }/);
+    await t.rejects(runs.map(app, { processor: count, items: ['a'] }), refusal);
     await t.rejects(runs.submit(app, { processor: count as never }), invalid(/is a task.*client\.submit/));
   }),
 );

@@ -183,7 +183,16 @@ export interface MapOptions<
     | 'debounce'
     | 'ordered'
     | 'overlap'
+    | 'idempotencyKey'
   > {
+  /** The key of the whole map. If the task has an `idempotencyKey`, give a key here, or null. */
+  readonly idempotencyKey?: Submission['idempotencyKey'] | null;
+  /** Give null if the task has a `delayMs`, which a map can't apply. */
+  readonly delayMs?: null;
+  /** Likewise for the task's `overlap`. */
+  readonly overlap?: null;
+  /** Likewise for the task's `debounce`. */
+  readonly debounce?: null;
   /** The name of the processor that is called once for each item. */
   readonly processor: P;
   /** The processor that runs once all items have succeeded. Its result becomes the result of the whole map. */
@@ -201,8 +210,8 @@ export interface MapOptions<
 export interface TaskMapOptions<A = unknown, B = unknown, R = unknown, L = unknown>
   extends Omit<MapOptions, 'processor' | 'summary' | 'arguments' | 'items'> {
   /**
-   * The task that is called once for each item. The parts have its settings, except `idempotencyKey`, `debounce`, `overlap`,
-   * `delayMs`, `summary` and `allowFailures`. A task with `parts` or `broadcast` is refused.
+   * The task that is called once for each item. The parts have its settings, except `summary` and `allowFailures`.
+   * A task with `parts` or `broadcast` is refused.
    */
   readonly processor: DeclaredTask<A> | string;
   /** The task that runs once all items have succeeded. Its result becomes the result of the whole map. */
@@ -213,14 +222,7 @@ export interface TaskMapOptions<A = unknown, B = unknown, R = unknown, L = unkno
   readonly items: readonly NoInfer<A>[];
 }
 
-const {
-  parts: _parts,
-  broadcast: _broadcast,
-  runAtMs: _runAtMs,
-  delayMs: _delayMs,
-  debounce: _debounce,
-  ...sharedNames
-} = submissionNames;
+const { parts: _parts, broadcast: _broadcast, runAtMs: _runAtMs, ...sharedNames } = submissionNames;
 const submitRemedy = 'put all settings into the second argument, such as { processor, arguments, delayMs }';
 
 const eraseNames: OptionNames<EraseOptions> = { force: true, withUndoIncomplete: true };
@@ -351,7 +353,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   ): Promise<Submitted<never>>;
   async map(appName: string, map: TaskMapOptions, misplaced?: never): Promise<Submitted> {
     checkNotMisplaced(misplaced, 'runs.map', 'two', 'put all settings into the second argument, beside items');
-    checkOptions(map, 'a map', mapNames, { debounce: 'let a debounced run submit the map' });
+    checkOptions(map, 'a map', mapNames);
+    if (map.delayMs != null) throw invalid("a map can't have delayMs: let a delayed run submit the map");
     const { items, ...submission } = map;
     if (!Array.isArray(items)) throw invalid(`items is ${shown(items)}: give an array`);
     if (map.summary === undefined && map.arguments !== undefined) {
@@ -360,7 +363,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       );
     }
     if (!isTask(map.processor) && !isTask(map.summary))
-      return this.#map(appName, submission as Submission, items, items);
+      return this.#map(appName, submission as unknown as Submission, items, items);
     const given = [...items];
     for (const task of [map.processor, map.summary]) if (isTask(task)) this.#sources.classes?.add(task);
     const named = namedMap(appName, submission, given, this.#sources.format);

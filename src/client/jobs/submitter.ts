@@ -363,7 +363,7 @@ const isPlain = (record: taskd.RunSubmit.$Properties): boolean =>
 
 /** True if the submission resolves only with the scheduler's answer. Only that knows the app's budgets. */
 const needsAnswer = (record: taskd.RunSubmit.$Properties): boolean =>
-  mayJoinRun(record) || !!record.policy?.uses?.length;
+  mayJoinRun(record) || !!record.policy?.uses?.length || !!record.policy?.map;
 
 const isAnswered = (record: taskd.RunSubmit.$Properties, { run }: Stored): boolean =>
   run !== undefined || !needsAnswer(record);

@@ -117,7 +117,9 @@ t.test('fires, parts, summaries and children get no key', (t) =>
     await awaited('first');
     await jobs.put(app, 'job', { processor: 'charge', everyMs: 3_600_000 });
     await runs.result((await jobs.run(app, 'job')).id);
-    await runs.result((await runs.map(app, { processor: 'charge', items: [1, 2], summary: 'charge' })).id);
+    await runs.result(
+      (await runs.map(app, { processor: 'charge', items: [1, 2], summary: 'charge', idempotencyKey: null })).id,
+    );
     await runs.result((await runs.submit(app, { processor: 'flow', parts: 1, summary: 'charge' })).id);
     t.equal(charged.length, 1 + 1 + 3 + 2);
   }),

@@ -11,7 +11,7 @@ const debounce = { key: 'burst', delayMs: 1_000 };
 const large = 'x'.repeat(100_000);
 
 t.test('each item of a map has its index, its encoded arguments and the trace of the map', async (t) => {
-  const { runs, records } = scripted({}, 2);
+  const { runs, records } = scripted({ 'scheduler.findRun': () => ({ run: 40 }) }, 2);
   const map = { processor: 'p', summary: 's', arguments: '', items: [0, null, large, undefined, 'last'], traceparent };
   t.strictSame(await runs.map('shop', map), { id: '3:40' });
   const [parent, ...items] = records(taskd.RunSubmit);

@@ -116,7 +116,6 @@ class Worker:
         self._destination, self._plain_json = Destination(app, url), plain_json
         self._loop: asyncio.AbstractEventLoop | None = None
         self._session: Session | None = None
-        """The processors that have got a run without their options."""
         self._connecting: Future[None] = Future()
         """Is done when the part of the start that needs no server has succeeded."""
         self._ready: Future[None] = Future()

@@ -191,7 +191,7 @@ export const wipeStories: readonly (readonly [title: string, run: () => Promise<
       await cluster.erase([(await submit('alice-first')).id]);
       await cluster.wipe();
       for (const given of ['alice-small', 'alice-large'.padEnd(70_000, '.')]) {
-        ok((await submit(given)).isDuplicate);
+        await rejects(submit(given), { code: ErrorCode.CONFLICT });
         await cluster.wipe();
         deepEqual(cluster.traces('alice'), []);
       }

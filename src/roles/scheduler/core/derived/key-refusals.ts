@@ -11,7 +11,7 @@ import { keyConflict } from '../tables/submissions/key-conflict.js';
 import { type FixedState, openSubmitBits, taskOf } from './fixed-settings.js';
 import { stopOf } from './stored-stop.js';
 
-export type KeyState = Tables<'runs' | 'queues' | 'journals' | 'stopFacts' | 'rules'>;
+export type KeyState = Tables<'runs' | 'queues' | 'journals' | 'relations' | 'stopFacts' | 'rules'>;
 
 interface KeyRefusal {
   readonly code: ErrorCode;
@@ -41,11 +41,15 @@ export function heldKeyRefusal(
   if (conflict !== undefined || first === fingerprint || first === 0 || fingerprint === 0) return conflict;
   const holder = keys.lastRun(key)!;
   const row = state.runs.find(holder);
-  const isCancelled =
-    row !== 0 && state.runs.isLive(row)
-      ? stopOf(state, row).cause === 'cancel'
-      : keys.finalState(key) === taskd.RunState.CANCELLED;
-  return isCancelled ? cancelledRefusal(holder, ', and was submitted with other arguments, delay or time') : undefined;
+  const isLive = row !== 0 && state.runs.isLive(row);
+  const ended = isLive ? 0 : keys.finalState(key);
+  const detail = ', and was submitted with other arguments, delay or time';
+  if (isLive ? stopOf(state, row).cause === 'cancel' : ended === taskd.RunState.CANCELLED)
+    return cancelledRefusal(holder, detail);
+  // The client compares the items of a map that lacks some.
+  if (ended === 0 || state.relations.groups.get(row)?.missing) return undefined;
+  const cause = `no run was started, because the failed run ${runMention(holder)} still has the idempotency key${detail}`;
+  return { code: ErrorCode.CONFLICT, message: `${cause}: use another key, or replay that run with the new arguments` };
 }
 
 export function cancelledRefusal(holder: number, detail = ''): KeyRefusal {

@@ -11,7 +11,7 @@
  */
 
 import { hasParts } from '../../../../model/policy-rules.js';
-import { Bit } from '../../../../model/setting-origins.js';
+import { Bit, mapRefusal } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
 import { Trait } from '../tables/runs/run-table.js';
 import type { Tables } from '../tables/shard-state.js';
@@ -38,6 +38,17 @@ export function openStartBits(
   // Each call needs a child of its own.
   if (relations.callers.has(row)) bits &= skips(task) ? Bit.delayMs : ~Bit.debounce;
   return bits;
+}
+
+/** Says why the new map in `row` would go without a setting of its task, or returns ''. Its own key replaces the task's. */
+export function mapProblem(
+  { runs, specs }: Tables<'runs' | 'specs'>,
+  row: number,
+  task: TaskEntry,
+  key: string,
+): string {
+  const bits = task.bits & ~specs.at(runs.spec.get(row)).explicit & ~(key === '' ? 0 : Bit.idempotencyKey);
+  return mapRefusal(task.name, (name) => (bits & Bit[name]) !== 0);
 }
 
 export const skips = ({ current }: TaskEntry): boolean => current!.policy?.overlap === taskd.Overlap.OVERLAP_SKIP;

@@ -38,6 +38,17 @@ t.test('a run that has yet to stop counts as cancelled, and its key can be freed
   t.ok(h.isNew(h.keyed('2')));
 });
 
+t.test(
+  'a corrected submit is refused for the key of a run that has failed, but a repeat is its duplicate',
+  async (t) => {
+    const h = new Keys();
+    const first = h.keyed('1');
+    h.die(h.dispatch());
+    t.equal(h.core.views.original(h.keyed('1')), first);
+    t.match(h.core.views.verdict(h.keyed('2')), { ...refused, message: /the failed run 0:\d+ still has/ });
+  },
+);
+
 t.test('a forgotten run keeps its fingerprint in a checkpoint, and only its app frees its key', async (t) => {
   const h = new Keys({ endedRunsMax: 1 });
   const first = h.keyed('1', { delayMs: 9_000 });

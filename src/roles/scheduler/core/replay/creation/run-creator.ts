@@ -30,6 +30,7 @@ import { awaitsIdempotencyKey, freeKeyRefusal, heldKeyRefusal } from '../../deri
 import { failuresOfJob } from '../../derived/repeated-failures.js';
 import { skippedFor } from '../../derived/rivals.js';
 import { endState } from '../../derived/run-stop.js';
+import { mapProblem } from '../../derived/start-settings.js';
 import { isHalfUndone, joinsOverdue, stopOf } from '../../derived/stored-stop.js';
 import { latestInputs } from '../../derived/successes.js';
 import { allowsFailures } from '../../derived/summaries.js';
@@ -213,8 +214,7 @@ export class RunCreator {
     if (key === '' && awaitsIdempotencyKey(this.#state, row))
       this.#state.keptFingerprints.add(row, fingerprintOf(value, fields));
     let { delayMs } = fields;
-    const mayTakeStart = fields.followsTask >= followsWholeTask && rules >= replayRulesCancels;
-    if (mayTakeStart && refusal === undefined && debounce === undefined) {
+    if (this.#followsWholeTask && refusal === undefined && debounce === undefined) {
       const hasTime = fields.runAtMs >= 0 || delayMs >= 0;
       const ofTask = this.preparer.starter.submitted(row, taskOf(this.#state, row), hasTime);
       // A row of an outbox has spent some of the delay in its table.
@@ -245,6 +245,10 @@ export class RunCreator {
     }
     if ((hasPolicy || debounce !== undefined) && refusal === undefined) this.#state.recencies.submitted(row);
     return true;
+  }
+
+  get #followsWholeTask(): boolean {
+    return this.#submit.followsTask >= followsWholeTask && this.#state.rules >= replayRulesCancels;
   }
 
   /** Replays the map `run` if the record has it in `resumes`. */
@@ -708,7 +712,9 @@ export class RunCreator {
       index = runs.policies.intern(value, policy.start, policy.end, 0);
     let problem = index === 0 ? '' : runs.policies.problem(index);
     if (problem === '' && index !== 0) {
-      problem = this.#state.budgets.problem(app, runs.policies.at(index).uses, row);
+      const { uses, map } = runs.policies.at(index);
+      const task = map && this.#followsWholeTask ? taskOf(this.#state, row) : undefined;
+      problem = (task && mapProblem(this.#state, row, task, key)) || this.#state.budgets.problem(app, uses, row);
       if (problem !== '') this.#state.refuse(runs.id.get(row), ErrorCode.INVALID, problem);
     }
     let refusal = asInvalid(problem);
