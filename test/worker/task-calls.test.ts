@@ -167,10 +167,11 @@ for (const [what, key] of Object.entries({
     onStage(async (stage) => {
       const { runs, jobs } = stage.client;
       await work(stage, [task({ app, name: 'sync', ...key, concurrency: 5, run() {} })]);
+      const shared = 'key' in key ? 'db' : 'sync';
       for (const name of ['acme', 'globex']) {
         await jobs.put(app, name, { processor: 'sync', rate: { count: 1, perMs: 3_600_000 } });
         const run = await runs.result((await jobs.run(app, name)).id, { timeoutMs: 10_000 });
-        t.same([run.state, run.key, (await jobs.get(app, name)).key], ['SUCCEEDED', undefined, undefined]);
+        t.same([run.state, run.key], ['SUCCEEDED', shared]);
       }
       t.equal((await runs.get((await jobs.run(app, 'acme')).id)).settings?.rate?.count, 1);
     }),

@@ -89,7 +89,7 @@ function frozenOrder(
  * that wait for one, so that the same runs get the permits after a restore.
  */
 function* listHeads(runs: FrozenRuns, rows: Uint32Array, lineRanks: OptionalColumn): Sliced<NumberList[]> {
-  const heads = Array.from({ length: 7 }, () => new NumberList());
+  const heads = Array.from({ length: 8 }, () => new NumberList());
   yield* eachBelow(rows.length, (i) => {
     const head = rows[i]!;
     if (runs.previous.get(head) !== 0) return;

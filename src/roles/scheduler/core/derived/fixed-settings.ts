@@ -8,7 +8,7 @@
 import { byName, type LabelList, mergedLabels } from '../../../../model/labels.js';
 import { type Computable, isLackLabel } from '../../../../model/lack-labels.js';
 import { hasParts } from '../../../../model/policy-rules.js';
-import { replayRulesDefaults } from '../../../../model/replay-rules.js';
+import { replayRulesCancels, replayRulesDefaults } from '../../../../model/replay-rules.js';
 import { catalogue, isSet } from '../../../../model/setting-catalogue.js';
 import { Bit, isOwn } from '../../../../model/setting-origins.js';
 import { taskd } from '../../../../net/wire/generated/messages.js';
@@ -71,7 +71,7 @@ export function offeredBits(state: FixedState, row: number, task: TaskEntry): nu
   // A limit for each key can't hold for a retry without its key.
   if (bits !== 0 && hasBegun(state, row))
     bits &= isBetweenAttempts(state, row) && !runs.policyOf(row)?.key ? Bit.key : 0;
-  return bits === 0 ? 0 : withoutOwn(task, bits, spec, runs.priority.get(row), runs.policyOf(row));
+  return bits === 0 ? 0 : withoutOwn(state, task, bits, spec, runs.priority.get(row), runs.policyOf(row));
 }
 
 /** Those of the task's idempotency key and deadline to start that the run doesn't have yet. A summary gets neither. */
@@ -92,6 +92,7 @@ export function unsettledBits({ inherited, explicit, outdated }: RunSpec, task: 
 }
 
 export function withoutOwn(
+  { rules }: Tables<'rules'>,
   task: TaskEntry,
   bits: number,
   spec: RunSpec,
@@ -101,15 +102,15 @@ export function withoutOwn(
   if (isOwn(spec, Bit.priority, priority !== 0)) bits &= ~Bit.priority;
   if (policy === undefined) return bits;
   for (const name of singleNames) if (isOwn(spec, Bit[name], isSet(policy[name]))) bits &= ~Bit[name];
-  return bits & Bit.key && countsInJob(task, spec, policy) ? bits & ~Bit.key : bits;
+  return bits & Bit.key && countsInJob(task, spec, policy, rules) ? bits & ~Bit.key : bits;
 }
 
 /**
- * True if a job has limits of its own and no key, so that they count only its runs. With the task's key, they would count
- * the runs of other jobs too. An order and a choice of worker by the key can't do without it, though.
+ * Before replay rules 38, a run has one gate. So a job with limits of its own and no key goes without its task's key, unless
+ * an order or a choice of worker needs it.
  */
-function countsInJob({ current }: TaskEntry, { inherited }: RunSpec, own: taskd.RunPolicy): boolean {
-  if (own.key !== '' || inherited & Bit.key) return false;
+function countsInJob({ current }: TaskEntry, { inherited }: RunSpec, own: taskd.RunPolicy, rules: number): boolean {
+  if (rules >= replayRulesCancels || own.key !== '' || inherited & Bit.key) return false;
   const { ordered, strategy } = current!.policy ?? noPolicy;
   if (ordered || strategy === 'consistent-hash') return false;
   return (own.concurrency > 0 && !(inherited & Bit.concurrency)) || (own.rate != null && !(inherited & Bit.rate));

@@ -7,7 +7,7 @@ import { taskd } from '../../../../net/wire/generated/messages.js';
 import type { Job } from '../tables/jobs/job-table.js';
 import type { RunSpec } from '../tables/runs/retry-policy.js';
 import type { Tables } from '../tables/shard-state.js';
-import { type LimitState, limitsOf } from '../tables/tasks/applied-limits.js';
+import { appliedLimitsOf, type LimitState } from '../tables/tasks/applied-limits.js';
 import type { TaskEntry } from '../tables/tasks/task-table.js';
 import { followedSpec, removedBits } from './attempt-settings.js';
 import {
@@ -47,10 +47,10 @@ export function appliedSettings(state: State & LimitState, job: Job): taskd.Appl
   // A function gives the same result for the same arguments, as far as the server can tell.
   const computed = computedBits(task.current);
   const superseded = supersededBits(task, job) & spec.inherited & fixedBits & ~computed;
-  const bits = withoutOwn(task, unsettledBits(spec, task) | superseded, spec, priority, own);
+  const bits = withoutOwn(state, task, unsettledBits(spec, task) | superseded, spec, priority, own);
   const policy = fixedPolicy(own, spec, task.current, noComputed, bits);
   const labels = stored?.labels ?? [];
-  const { concurrency, rate = null, share } = limitsOf(state, job);
+  const { concurrency, rate = null, share } = appliedLimitsOf(state, job);
   const { attemptsMax, delaysMs, timeoutMs } = followedSpec(spec, task, job.version) ?? spec;
   return {
     retry: { attemptsMax, delaysMs: delaysMs === ladderDefaultMs ? [] : [...delaysMs] },

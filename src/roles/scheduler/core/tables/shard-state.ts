@@ -61,7 +61,7 @@ import { Traces } from './runs/traces.js';
 import { IdempotencyKeys, IdempotencyStore, idempotencyKeysMax } from './submissions/idempotency-keys.js';
 import { KeptFingerprints } from './submissions/kept-fingerprints.js';
 import type { Refusal } from './submissions/submit-rules.js';
-import { limitsOf } from './tasks/applied-limits.js';
+import { appliedLimitsOf } from './tasks/applied-limits.js';
 import { SetTable } from './tasks/set-table.js';
 import { TaskTable } from './tasks/task-table.js';
 
@@ -102,7 +102,7 @@ const acceptance: Verdict = { accepted: true, code: 0, message: '' };
  */
 export class ShardState {
   readonly runs: RunTable = new RunTable();
-  readonly queues: ReadyQueues = new ReadyQueues(this.runs, (row) => limitsOf(this, row).share || 1);
+  readonly queues: ReadyQueues = new ReadyQueues(this.runs, (row) => appliedLimitsOf(this, row).share || 1);
   readonly jobs: JobTable = new JobTable();
   readonly jobBatches: JobBatches = new JobBatches();
   readonly jobSets: SetTable = new SetTable();

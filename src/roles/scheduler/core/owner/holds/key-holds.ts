@@ -37,7 +37,7 @@ export const keyHold: Hold = {
   isFull: ({ gates: { outdated } }, _owner, { tally }) => outdated.size > 0 && outdated.has(tally),
   check({ gates }, { keyPlaces }, row) {
     if (!gates.isTurnOf(row)) return 'wait';
-    return keyPlaces.mayLease(row) ? 'start' : 'moved';
+    return gates.mayLeaseInJob(row) && keyPlaces.mayLease(row) ? 'start' : 'moved';
   },
   granted: (_state, { keyPlaces }, row) => keyPlaces.forget(row),
   afterLeases: (_state, { keyPlaces }) => keyPlaces.yieldPermits(),

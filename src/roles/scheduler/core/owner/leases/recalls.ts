@@ -24,7 +24,7 @@ import type { Allowance, Control } from '../../tables/apps/control.js';
 import type { Throttle } from '../../tables/apps/throttle.js';
 import type { RunList } from '../../tables/runs/run-list.js';
 import type { Tables } from '../../tables/shard-state.js';
-import { declaredPolicy, isLimiting, limitsOf } from '../../tables/tasks/applied-limits.js';
+import { appliedLimitsOf, declaredPolicy, isLimiting } from '../../tables/tasks/applied-limits.js';
 import type { Decisions } from '../decisions/decisions.js';
 import type { EffectQueue } from '../decisions/effects.js';
 import type { Session } from '../sessions/session.js';
@@ -47,7 +47,7 @@ interface OwnerParts {
 }
 
 type State = Tables<
-  'runs' | 'specs' | 'tasks' | 'relations' | 'queues' | 'jobs' | 'workers' | 'notes' | 'budgets' | 'throttles'
+  'runs' | 'specs' | 'tasks' | 'relations' | 'queues' | 'jobs' | 'workers' | 'notes' | 'budgets' | 'throttles' | 'rules'
 >;
 
 export class Recalls {
@@ -119,7 +119,7 @@ export class Recalls {
     const { app, processor, isPaused } = queues.of(row);
     if (isLimiting(declaredPolicy(tasks.find(app.id, processor)))) return true;
     if (this.#state.budgets.usesOf(row).length > 0 || this.#state.budgets.stakeOf(row).length > 0) return true;
-    if (this.#state.throttles.holds(row) || limitsOf(this.#state, row).rate != null) return true;
+    if (this.#state.throttles.holds(row) || appliedLimitsOf(this.#state, row).rate != null) return true;
     return isPaused || app.limitedAt > 0 || (runs.job.get(row) !== 0 && jobs.at(runs.job.get(row)).limitedAt > 0);
   }
 

@@ -12,7 +12,6 @@ import type { TenantLines } from './tenant-lines.js';
 
 interface State extends LimitState {
   readonly logClock: LogClock;
-  readonly rules: number;
 }
 
 const recentMax = 4_096;

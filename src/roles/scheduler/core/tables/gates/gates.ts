@@ -13,6 +13,7 @@
  * its own rate, and counts in that time for each run of the key whose period includes it.
  *
  * A run's limits may be those of its task's current declaration: see applied-limits.ts and limit-changes.ts.
+ * A run with its task's key passes its job's gate first, if the job has limits of its own: see job-gates.ts.
  * A child may use its caller's place: see loans.ts. Other tasks pass a run that waits for its rate: see rate-lines.ts.
  *
  * Permits aren't recorded in the log, so a scheduler that only replays the log (a non-owner) might give them to
@@ -33,10 +34,11 @@ import { rateReason } from '../log/rate-window.js';
 import type { Observer } from '../observer/observer.js';
 import type { RunList } from '../runs/run-list.js';
 import { Place } from '../runs/run-table.js';
-import { isLimiting, type Limits, limitKeyOf, limitsOf } from '../tasks/applied-limits.js';
+import { isLimiting, jobLimitsOf, type Limits, limitKeyOf, limitsOf } from '../tasks/applied-limits.js';
 import type { Gate } from './gate.js';
 import { type CheckState, GateChecks } from './gate-checks.js';
 import { GateTable } from './gate-table.js';
+import { JobGates, type JobLine } from './job-gates.js';
 import { Lenders } from './lenders.js';
 import { Loans } from './loans.js';
 import { RateLine } from './rate-lines.js';
@@ -54,6 +56,12 @@ const othersAgainMs = 100;
 const admitsMax = 256;
 const none: readonly never[] = [];
 
+function limitReason(of: OwnReason, { concurrency, rate }: Limits, isFull: boolean, counts: OwnReason): OwnReason {
+  return rate == null || isFull
+    ? { code: 'concurrency', of, limit: concurrency, counts }
+    : { code: 'rate', of, limit: rateReason(rate as taskd.Rate), counts };
+}
+
 export class Gates {
   readonly tenants: TenantLines;
   readonly lenders: Lenders;
@@ -62,6 +70,7 @@ export class Gates {
   /** The tasks whose runs are not yet in the places for their limits. See limit-changes.ts. */
   readonly outdated: Set<Tally> = new Set<Tally>();
   readonly #state: GateState;
+  readonly #jobs: JobGates;
   /** The runs in rate lines. */
   readonly #passed = new RowSet();
 
@@ -71,10 +80,23 @@ export class Gates {
     this.lenders = new Lenders(state);
     this.table = new GateTable(state, this.tenants);
     this.checks = new GateChecks(state);
+    this.#jobs = new JobGates(state, this.table, this.checks);
   }
 
   /** Handles a READY run: puts the run into its ready queue, or makes it wait at its gate. */
   enter(row: number): void {
+    if (this.#lacksJobPermit(row)) {
+      if (!this.#hasPassed(row) && !this.#state.journals.isResumed(row)) {
+        this.#admitInJob(this.#jobs.wait(row, false).name);
+        return;
+      }
+      this.#jobs.permit(row);
+    }
+    this.#enterOwn(row);
+  }
+
+  /** `enter`, behind job-gates.ts. */
+  #enterOwn(row: number): void {
     const { runs, queues } = this.#state;
     const gate = this.#choose(row);
     if (gate === undefined || this.#hasPassed(row)) {
@@ -88,19 +110,31 @@ export class Gates {
 
   /** Removes a run that waits at its gate. */
   leave(row: number): void {
+    if (this.#jobs.isWaiting(row)) {
+      this.#leaveJob(row);
+      return;
+    }
     const gate = this.table.of(row);
     this.#unlist(gate, row);
     this.#left(gate, row);
     this.#admit(gate);
   }
 
-  /** Takes back the run's permit, if it has one. The run must not be leased or in its ready queue. */
+  /** Takes back the run's permits, if it has any. The run must not be leased or in its ready queue. */
   release(row: number): void {
-    const gate = this.#drop(row);
-    if (gate !== undefined) this.#admit(gate);
+    this.#releaseOwn(row);
+    if (!this.#jobs.isWaiting(row)) this.#leaveJob(row);
   }
 
-  /** `release`, but no other run moves. Returns the gate if the run had a place there. */
+  /** `release`, but the run keeps a permit of job-gates.ts. */
+  #releaseOwn(row: number): void {
+    const gate = this.#drop(row);
+    if (gate === undefined) return;
+    this.#admit(gate);
+    this.#admitInJob(gate.name);
+  }
+
+  /** `#releaseOwn`, but no other run moves. Returns the gate if the run had a place there. */
   #drop(row: number): Gate | undefined {
     const hasPermit = this.#state.runs.hasPlace(row, Place.PERMIT);
     if (!hasPermit && !this.#leaveTenant(row)) return undefined;
@@ -145,6 +179,63 @@ export class Gates {
     return this.checks.otherShards(queues.of(row).app.id)?.mayStart(runs.created.get(row)) ?? true;
   }
 
+  // The gate of a job, before that of the key.
+
+  /** Like `mayLease`, and to be called before it. */
+  mayLeaseInJob(row: number): boolean {
+    const { runs, queues, journals } = this.#state;
+    if (jobLimitsOf(this.#state, row) === undefined || journals.isResumed(row)) return true;
+    const line = this.#jobs.permit(row);
+    if (this.#jobs.reached(line, row) === undefined) return true;
+    queues.of(row).remove(runs, row);
+    this.#releaseOwn(row);
+    this.#jobs.remove(line, row);
+    this.wake(this.#jobs.wait(row, true).name);
+    return false;
+  }
+
+  #lacksJobPermit(row: number): boolean {
+    return jobLimitsOf(this.#state, row) !== undefined && this.#jobs.of(row) === undefined;
+  }
+
+  #leaveJob(row: number): void {
+    const line = this.#jobs.of(row);
+    if (line === undefined) return;
+    this.#jobs.remove(line, row);
+    this.wake(line.name);
+  }
+
+  #restInJob(row: number): void {
+    if (jobLimitsOf(this.#state, row) !== undefined) this.#jobs.setUnderway(this.#jobs.permit(row), row, true);
+  }
+
+  /** `#admit` for the job whose gate has this name. */
+  #admitInJob(name: string): number {
+    const line = this.#jobs.lines.size === 0 ? undefined : this.#jobs.lines.get(name);
+    let count = 0;
+    for (let row: number | undefined; (row = line?.waiting.head); count++) {
+      const limit = this.#jobs.reached(line!, row);
+      if (limit === 'rate') {
+        const gate = this.table.named(name);
+        const { perMs } = jobLimitsOf(this.#state, row)!.rate!;
+        this.#wakeIn(gate, Math.ceil(gate.waitMs(this.#state.logClock.nowMs, perMs!)));
+      } else if (limit === undefined && count === admitsMax) this.#wakeIn(this.table.named(name), 0);
+      if (limit !== undefined || count === admitsMax) break;
+      this.#jobs.permit(row);
+      this.#enterOwn(row);
+    }
+    return count;
+  }
+
+  #jobReason(line: JobLine, row: number): OwnReason {
+    const gate = this.table.named(line.name);
+    const { head, size } = line.waiting;
+    const limits = jobLimitsOf(this.#state, head) ?? jobLimitsOf(this.#state, row) ?? limitsOf(this.#state, row);
+    const ahead = gate.permits - gate.leased - gate.resting || undefined;
+    const counts: OwnReason = { code: 'limitCounts', running: gate.leased, ahead, waiting: size };
+    return limitReason({ code: 'ownJob' }, limits, this.#jobs.reached(line, head) === 'concurrency', counts);
+  }
+
   // Changed limits.
 
   /**
@@ -153,6 +244,7 @@ export class Gates {
    */
   follow(row: number): boolean {
     const { runs, queues, journals } = this.#state;
+    if (this.#jobs.isWaiting(row)) return false;
     const isLimited = isLimiting(limitsOf(this.#state, row));
     if (runs.hasPlace(row, Place.AT_GATE)) {
       if (!isLimited || this.table.isAtOwnGate(row)) return true;
@@ -160,7 +252,7 @@ export class Gates {
     } else if (runs.isLeased(row)) {
       if (isLimited && runs.hasPlace(row, Place.PERMIT) && this.table.isAtOwnGate(row)) return false;
       this.leaseEnded(row);
-      this.release(row);
+      this.#releaseOwn(row);
       this.leased(row);
       return false;
     } else if (journals.isResumed(row)) {
@@ -187,7 +279,7 @@ export class Gates {
 
   /** Call this when the run's task is no longer outdated. `row` may be 0. Returns how many runs have moved. */
   resume(row: number): number {
-    if (row === 0 || !this.#state.runs.hasPlace(row, Place.AT_GATE)) return 0;
+    if (row === 0 || !this.#state.runs.hasPlace(row, Place.AT_GATE) || this.#jobs.isWaiting(row)) return 0;
     const gate = this.table.of(row);
     if (isLimiting(limitsOf(this.#state, row))) return this.#admit(gate);
     this.#unlist(gate, row);
@@ -204,7 +296,7 @@ export class Gates {
 
   /** Call this when the run has got its caller, and when the runs above it may have changed. */
   reviewLender(row: number): void {
-    if (!this.lenders.mayHave(row)) return;
+    if (!this.lenders.mayHave(row) || this.#jobs.isWaiting(row)) return;
     if (!this.#state.runs.hasPlace(row, Place.AT_GATE) && !this.#hasPassed(row)) return;
     const gate = this.table.of(row);
     if (this.#findLender(gate, row)) this.#wakeIn(gate, 0);
@@ -377,8 +469,9 @@ export class Gates {
     if (line?.size === 0) gate.rateLines = gate.rateLines.filter((each) => each !== line);
   }
 
-  /** For a run at its gate: 0 in a tenant line, 1 in a rate line, and otherwise 2. Lower lines have the older runs. */
+  /** For a run at its gate: 0 in a tenant line, 1 in a rate line, 3 in a `JobLine`, and otherwise 2. Lower lines have the older runs. */
   lineRank(row: number): number {
+    if (this.#jobs.isWaiting(row)) return 3;
     return this.tenants.of(row) !== undefined ? 0 : this.#passed.has(row) ? 1 : 2;
   }
 
@@ -408,6 +501,13 @@ export class Gates {
    * rate again: it is restored from a checkpoint, or the run's limits have changed.
    */
   leased(row: number, appendMs?: number): void {
+    const ofJob = jobLimitsOf(this.#state, row);
+    const jobGate = ofJob && this.#jobs.leased(row, ofJob, appendMs);
+    this.#leasedAtOwn(row, appendMs);
+    if (jobGate !== undefined) this.wake(jobGate.name);
+  }
+
+  #leasedAtOwn(row: number, appendMs: number | undefined): void {
     const { runs, queues } = this.#state;
     const gate = this.#choose(row);
     if (gate === undefined) return;
@@ -425,10 +525,12 @@ export class Gates {
     gate.removeAdmitted(row);
     this.#moved(gate, row);
     this.#admit(gate);
+    this.#admitInJob(gate.name);
   }
 
   /** Gives a permit to a run whose lease is decided, but not read back yet. */
   reserve(row: number): void {
+    if (this.#lacksJobPermit(row)) this.#jobs.permit(row);
     const gate = this.#choose(row);
     if (gate === undefined || this.#state.runs.hasPlace(row, Place.PERMIT)) return;
     this.#leaveTenant(row);
@@ -436,6 +538,8 @@ export class Gates {
   }
 
   leaseEnded(row: number): void {
+    const line = this.#jobs.of(row);
+    if (line !== undefined) this.#jobs.setUnderway(line, row, this.#state.journals.isResumed(row));
     if (!this.#state.runs.hasPlace(row, Place.PERMIT)) return;
     const gate = this.table.of(row);
     gate.leased--;
@@ -446,6 +550,7 @@ export class Gates {
   /** Lets a run rest that is suspended, or ready after a suspension. It gets a permit whatever the limits say. */
   rest(row: number): void {
     const { runs } = this.#state;
+    this.#restInJob(row);
     const gate = this.#choose(row);
     if (gate === undefined || runs.hasPlace(row, Place.RESTING)) return;
     this.#leaveTenant(row);
@@ -462,6 +567,7 @@ export class Gates {
   /** `rest` for a run of a checkpoint, which has no place and no lender yet. It creates no gate only to remove it. */
   restoreResting(row: number): void {
     const { runs } = this.#state;
+    this.#restInJob(row);
     if (!isLimiting(limitsOf(this.#state, row))) return;
     const key = runs.policyOf(row)?.key;
     const name = key ? this.table.nameOf(row, key) : undefined;
@@ -473,7 +579,9 @@ export class Gates {
   }
 
   stopResting(row: number): void {
-    const { runs } = this.#state;
+    const { runs, journals } = this.#state;
+    const line = this.#jobs.of(row);
+    if (line !== undefined && !runs.isLeased(row)) this.#jobs.setUnderway(line, row, journals.isResumed(row));
     if (!runs.hasPlace(row, Place.RESTING)) return;
     runs.clearPlace(row, Place.RESTING);
     const gate = this.table.of(row);
@@ -490,6 +598,12 @@ export class Gates {
     if (journals.isResumed(row)) return;
     const leasedMs = runs.started.get(row);
     queues.of(row).app.window.remove(leasedMs);
+    const ofJob = jobLimitsOf(this.#state, row)?.rate;
+    if (ofJob != null)
+      this.table
+        .find(this.table.nameOf(row, ''))
+        ?.windowOf(ofJob as taskd.Rate)
+        ?.remove(leasedMs);
     const { rate } = limitsOf(this.#state, row);
     if (rate != null && runs.hasPlace(row, Place.PERMIT))
       this.table
@@ -500,6 +614,7 @@ export class Gates {
 
   /** Returns the limit that blocks a run at its gate. */
   waitReason(row: number): OwnReason {
+    if (this.#jobs.isWaiting(row)) return this.#jobReason(this.#jobs.of(row)!, row);
     const { queues } = this.#state;
     const gate = this.table.of(row);
     const first = this.#firstFor(gate, row);
@@ -516,9 +631,7 @@ export class Gates {
     const isFull =
       limits.concurrency > 0 &&
       !this.checks.hasPlace(gate, first, limits, this.checks.otherShards(queues.of(row).app.id));
-    return limits.rate == null || isFull
-      ? { code: 'concurrency', of, limit: limits.concurrency, counts }
-      : { code: 'rate', of, limit: rateReason(limits.rate as taskd.Rate), counts };
+    return limitReason(of, limits, isFull, counts);
   }
 
   /** The run that must get a permit before this one can. It may be the run itself. */
@@ -534,6 +647,10 @@ export class Gates {
    */
   blockingRows(row: number): Pick<SmallMap<number>, 'values'> | number | undefined {
     const { runs } = this.#state;
+    if (this.#jobs.isWaiting(row)) {
+      const line = this.#jobs.of(row)!;
+      return this.#jobs.reached(line, row) === 'concurrency' ? line.holders : undefined;
+    }
     const isAtGate = runs.hasPlace(row, Place.AT_GATE);
     if (!isAtGate && limitsOf(this.#state, row).concurrency === 0) return undefined;
     const name = this.table.nameOf(row, isAtGate ? this.table.keyOf(row) : limitKeyOf(this.#state, row));
@@ -574,20 +691,22 @@ export class Gates {
       yield this.#next(gate);
       for (const { head } of gate.rateLines) yield head;
     }
+    for (const { waiting } of this.#jobs.lines.values()) yield waiting.head;
   }
 
   /** Lets each gate give out the permits that time has freed, and ask a new owner for its timer. */
   *admitAll(): Sliced {
     let index = 0;
     for (const gate of this.table.byName.values()) if (this.#admit(gate) > 0 || isBreak(index++)) yield;
+    for (const { name } of this.#jobs.lines.values()) if (this.#admitInJob(name) > 0 || isBreak(index++)) yield;
   }
 
   /** Call this when the timer of a gate has fired. Returns the number of runs that it has moved. */
   wake(name: string): number {
     const gate = this.table.byName.get(name);
-    if (gate === undefined) return 0;
+    if (gate === undefined) return this.#admitInJob(name);
     gate.isBehind = false;
-    return this.#admit(gate);
+    return this.#admit(gate) + this.#admitInJob(name);
   }
 
   /**
@@ -596,7 +715,7 @@ export class Gates {
    */
   #choose(row: number): Gate | undefined {
     const isLimited = isLimiting(limitsOf(this.#state, row));
-    if (this.#hasPassed(row) && !(isLimited && this.table.isAtOwnGate(row))) this.release(row);
+    if (this.#hasPassed(row) && !(isLimited && this.table.isAtOwnGate(row))) this.#releaseOwn(row);
     return isLimited ? this.table.enter(row) : undefined;
   }
 
@@ -614,8 +733,9 @@ export class Gates {
 
   /** The name for `WindDown.gate`. Undefined if the run has no concurrency. */
   placeOf(row: number): string | undefined {
-    if (limitsOf(this.#state, row).concurrency === 0) return undefined;
-    return keyHash(this.table.nameOf(row, limitKeyOf(this.#state, row)));
+    if (limitsOf(this.#state, row).concurrency > 0)
+      return keyHash(this.table.nameOf(row, limitKeyOf(this.#state, row)));
+    return jobLimitsOf(this.#state, row)?.concurrency ? keyHash(this.table.nameOf(row, '')) : undefined;
   }
 
   /** Call this when a wind-down with this `gate` has ended. */
@@ -629,6 +749,7 @@ export class Gates {
   /** For a run at its gate: a run whose wind-downs keep it there. */
   keeper(row: number): number | undefined {
     if (!this.#state.windDowns.keepGates) return undefined;
+    if (this.#jobs.isWaiting(row)) return this.#jobs.keepers(this.#jobs.of(row)!, row)[0];
     const gate = this.table.of(row);
     return gate.places < limitsOf(this.#state, row).concurrency ? this.checks.keepers(gate)[0] : undefined;
   }

@@ -2,6 +2,7 @@
  * The `concurrency`, `rate` and `share` that apply to a run or a job now. They are looked up, so a deploy rewrites no run.
  * The result depends only on the log.
  */
+import { replayRulesCancels } from '../../../../../model/replay-rules.js';
 import { Bit, isOwn, type Origins } from '../../../../../model/setting-origins.js';
 import { taskd } from '../../../../../net/wire/generated/messages.js';
 import type { ReadyQueues } from '../apps/ready-queue.js';
@@ -14,6 +15,7 @@ export type Limits = Readonly<Pick<taskd.RunPolicy, 'concurrency' | 'rate' | 'sh
 
 /** What the lookup uses of `ShardState`. */
 export interface LimitState {
+  readonly rules: number;
   readonly runs: RunTable;
   readonly queues: ReadyQueues;
   readonly tasks: TaskTable;
@@ -32,8 +34,32 @@ export const isLimiting = ({ concurrency, rate }: Limits): boolean => concurrenc
 export const declaredPolicy = (task: TaskEntry | undefined): taskd.RunPolicy =>
   (task?.current?.policy as taskd.RunPolicy | null | undefined) ?? noPolicy;
 
-/** The limits that apply to the run in a row, or to the next run of a job. */
-export function limitsOf(state: LimitState, of: number | Job): Limits {
+/** The limits that count under the run's `limitKeyOf`. Those of `jobLimitsOf` don't replace the task's. */
+export function limitsOf(state: LimitState, row: number): Limits {
+  const applied = appliedLimitsOf(state, row);
+  const ofJob = jobLimitsOf(state, row);
+  if (ofJob === undefined) return applied;
+  const { app, processor } = state.queues.of(row);
+  const declared = declaredPolicy(state.tasks.find(app.id, processor));
+  const { concurrency } = ofJob.concurrency > 0 ? declared : applied;
+  const { rate = null } = ofJob.rate == null ? applied : declared;
+  return { concurrency, rate, share: applied.share };
+}
+
+/** The own limits of the run's job, if the run has its task's key. They count only that job's runs: see job-gates.ts. */
+export function jobLimitsOf(state: LimitState, row: number): Limits | undefined {
+  const { runs, specs } = state;
+  if (runs.job.get(row) === 0 || state.rules < replayRulesCancels) return undefined;
+  const own = runs.policyOf(row) ?? noPolicy;
+  if (own.key === '' || !isLimiting(own) || isOwn(specs.at(runs.spec.get(row)), Bit.key, true)) return undefined;
+  const origins = specs.at(jobOf(state, row)?.spec ?? runs.spec.get(row));
+  const concurrency = isOwn(origins, Bit.concurrency, true) ? own.concurrency : 0;
+  const rate = isOwn(origins, Bit.rate, true) ? (own.rate ?? null) : null;
+  return concurrency > 0 || rate !== null ? { concurrency, rate, share: 0 } : undefined;
+}
+
+/** The settings of the run in a row, or of the next run of a job: its own, and otherwise its task's. */
+export function appliedLimitsOf(state: LimitState, of: number | Job): Limits {
   const { runs, tasks, specs } = state;
   const isRun = typeof of === 'number';
   const index = isRun ? runs.policy.get(of) : of.runPolicy;
@@ -72,7 +98,7 @@ export function limitKeyOf({ runs, queues, tasks }: LimitState, row: number): st
 /** The run's policy with the limits that apply to it now. */
 export function appliedPolicy(state: LimitState, row: number): taskd.RunPolicy | undefined {
   const own = state.runs.policyOf(row);
-  const limits = limitsOf(state, row);
+  const limits = appliedLimitsOf(state, row);
   if (limits === (own ?? noPolicy)) return own;
   const { concurrency, rate = null, share } = limits;
   return new taskd.RunPolicy({ ...own, concurrency, rate, share });

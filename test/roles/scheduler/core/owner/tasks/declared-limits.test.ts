@@ -156,7 +156,7 @@ t.test('a removed limit frees its runs behind those of another task', async (t) 
   t.same(h.running, [other, ...runs]);
 });
 
-t.test("a job's runs follow the task's limit, until the job has its own", async (t) => {
+t.test("a job's runs follow the task's limit, and the job's own beside it", async (t) => {
   const h = new LimitedShard();
   h.declare({ concurrency: 3 });
   const job = { cron: 'every 1000000000', jobPolicy: { overlap: taskd.Overlap.OVERLAP_ALLOW } };
@@ -166,6 +166,9 @@ t.test("a job's runs follow the task's limit, until the job has its own", async 
   h.connect();
   t.equal(h.running.length, 1);
   h.client(encode.put({ ...job, policy: { key: 'p', concurrency: 2 }, retry: { inherited: Bit.key } }));
+  h.connect(50, h.leases);
+  t.equal(h.running.length, 1);
+  h.declare({ concurrency: 3 });
   h.connect(50, h.leases);
   t.equal(h.finish().most, 2);
 });
@@ -184,4 +187,21 @@ t.test('a change moves a bounded number of runs in each round, and another app g
   h.write({ concurrency: 2 });
   h.connect();
   t.same(h.running, runs.slice(0, 2), 'a second change may overtake the first');
+});
+
+t.test("a new owner keeps a job's own limits beside its task's, and the order of its runs", async (t) => {
+  const h = new LimitedShard();
+  h.declare({ concurrency: 1 });
+  const job = { cron: 'every 1000000000', jobPolicy: { overlap: taskd.Overlap.OVERLAP_ALLOW } };
+  h.client(encode.put({ ...job, policy: { concurrency: 2, rate: { count: 4, perMs: 20_000 } } }));
+  const runs = Array.from({ length: 5 }, () => h.client(encode.run()));
+  h.connect();
+  h.end(runs[0]!);
+  for (const shard of [h.successor('log'), h.successor('checkpoint'), h]) {
+    const reasonOf = (i: number) => shard.core.views.run(runs[i]!)!.waitReason;
+    t.match(reasonOf(2), { code: 'concurrency', limit: 1, of: { key: 'p' } });
+    t.match(reasonOf(3), { code: 'concurrency', limit: 2, of: { code: 'ownJob' } });
+    t.same(shard.finish(), { order: runs.slice(1, 4), most: 1 });
+    t.match(reasonOf(4), { code: 'rate', of: { code: 'ownJob' } });
+  }
 });
