@@ -25,6 +25,7 @@ import type { PayloadSink } from '../../net/rpc/caller.js';
 import { fromErrorInfo } from '../../net/rpc/error-info.js';
 import { taskd } from '../../net/wire/generated/messages.js';
 import { fetch, listOffsets } from '../../net/wire/methods.js';
+import { untilMultiple } from '../../runtime/clock.js';
 import type { Address } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { elapse, wokenWithin } from '../../runtime/waiting.js';
@@ -71,7 +72,7 @@ export interface FetcherOptions {
   readonly bytesMax?: number;
   /** See `LogReader.firstBytes`. No fetch is sent ahead until they have grown to `bytesMax`. */
   readonly firstBytes?: number | undefined;
-  /** How long the broker delays an empty answer to wait for records. Default 500 ms. */
+  /** How long the broker may delay an empty answer to wait for records. Default 500 ms. */
   readonly waitMs?: number;
   /** If true, records whose loss a repair has accepted are skipped without a call of `lost`. */
   readonly skipsGivenUp?: boolean;
@@ -292,7 +293,9 @@ export class Fetcher {
     });
     this.#latest = answer;
     const start = { topicId: this.#topicId, partition: this.#partition, offset };
-    const limits = { bytesMax, bytesMin: 1, waitMs: this.#waitMs };
+    // The idle polls of a process end together, so that their answers and their next requests share packets.
+    const waitMs = Math.ceil(untilMultiple(this.#runtime.clock, this.#waitMs));
+    const limits = { bytesMax, bytesMin: 1, waitMs };
     const request = { partitions: [start], ...limits, checked: this.#mustCheck };
     const options = { deadlineMs: this.#waitMs + answerMarginMs, sink: answer };
     const over = this.#callers.to(leader, 'bulk').call(fetch, request, options);

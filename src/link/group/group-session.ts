@@ -75,7 +75,7 @@ const leaveMs = 3_000;
 const stallMs = 2_000;
 /**
  * Flow control: how many messages (*pushes*) the coordinator can send on the stream before it must wait for more
- * credit. Each time this member receives a push, it grants credit for one more.
+ * credit. This member renews half of it at a time, so that a heartbeat's confirmation needs no answer.
  */
 const pushCredit = 64;
 
@@ -103,6 +103,8 @@ export class GroupSession<W> {
   #caller: Caller | undefined;
   /** Number of the current attempt to join. Events of earlier attempts are ignored. */
   #round = 0;
+  /** How many pushes the current stream has brought. */
+  #pushes = 0;
   #retry: Timer | undefined;
   #beat: Timer | undefined;
   readonly #signals = new LoopSignals();
@@ -270,6 +272,7 @@ export class GroupSession<W> {
       leavesOnClose: this.#options.leavesOnClose ?? false,
     };
     this.#caller = caller;
+    this.#pushes = 0;
     this.#watched = ''; // The coordinator may have a new address.
     this.#core.opened(this.#runtime.clock.monotonicMs());
     this.#stream = caller.open(joinGroup, request, pushCredit, {
@@ -282,7 +285,7 @@ export class GroupSession<W> {
     if (this.#round !== round) return;
     this.#hasJoined = true;
     this.#backoff.succeeded();
-    this.#stream?.credit(1);
+    if (++this.#pushes % (pushCredit / 2) === 0) this.#stream?.credit(pushCredit / 2);
     const nowMs = this.#runtime.clock.monotonicMs();
     const couldStart = this.#core.isIn && this.#core.mayStart(nowMs);
     if (push.unchanged) this.#core.heard(push.heard);
