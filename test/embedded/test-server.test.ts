@@ -40,6 +40,26 @@ t.test('a test server', async (t) => {
     await client.jobs.pause('nightly', 'report');
   });
 
+  await t.test('gives a held run to a new worker without moving the time', async (t) => {
+    const release = (name: string): WorkerOptions['processors'] => ({
+      order: async (_args: unknown, { step, sleep }: ProcessorContext) => {
+        await step(name, () => {});
+        await sleep('pause', hourMs);
+      },
+    });
+    const first = new Worker({ servers, app: 'held', processors: release('old') });
+    await first.start();
+    const { id } = await client.runs.submit('held', { processor: 'order' });
+    await advance(0);
+    await first.stop();
+    await work(t, 'held', release('new'));
+    await advance(hourMs);
+    t.match(await client.runs.get(id), { waitReason: { code: 'mismatch' } });
+    await work(t, 'held', release('old'));
+    await advance(0);
+    t.equal(await stateOf(id), 'SUCCEEDED');
+  });
+
   await t.test('skips a throttle', async (t) => {
     let calls = 0;
     await work(t, 'throttled', { ask: () => (++calls === 1 ? new Throttled(hourMs) : calls) });

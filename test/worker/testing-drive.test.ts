@@ -1,8 +1,10 @@
 /** What `runProcessor` adds to the stories: the checks of `retries`, `budgets` and `drive`, ids, and large values. */
 import { once } from 'node:events';
 import { ErrorCode } from '../../src/base/errors.js';
+import { TimeSkips } from '../../src/roles/scheduler/core/owner/time-skips.js';
 import { RetryAfter, runProcessor, type TestRun, Throttled } from '../../src/worker/testing.js';
 import { type TaskContext, task } from '../../src/worker/worker.js';
+import { spy } from '../support/spy.js';
 import t from '../support/tap.js';
 
 const hour = 3_600_000;
@@ -198,4 +200,19 @@ t.test("a killed attempt leaves no timer that keeps the test's process alive", a
     Promise.race([step('work', work), once(signal, 'abort').then(() => signal.throwIfAborted())]);
   t.match(await runProcessor(flow, 0, { drive: (given) => (run = given) }), { value: 2 });
   t.ok(timers() <= before);
+});
+
+t.test('the time moves past a held run in long skips', async (t) => {
+  let [executions, skips] = [0, 0];
+  spy(t, TimeSkips.prototype, 'skip', () => skips++);
+  const changing = async (_: unknown, { step, sleep }: TaskContext): Promise<void> => {
+    await step(executions++ === 0 ? 'old' : 'new', () => {});
+    await sleep('pause', 1_000);
+  };
+  const drive = async (run: TestRun): Promise<void> => {
+    await run.advance(hour);
+    await run.cancel({ force: true });
+  };
+  t.match(await runProcessor(changing, undefined, { drive }), { outcome: 'cancelled' });
+  t.ok(executions > 2 && skips < 50, `${executions} executions, ${skips} skips`);
 });

@@ -27,7 +27,7 @@ import { type Alike, Misfits, type Words, wordsOf } from './misfits.js';
 
 /** How many woken runs of a queue may be in the way of its other runs. */
 const wokenMax = 32;
-/** How often the owner looks for new workers. */
+/** How often the owner looks for new workers. Skipped time brings none, so a test server looks in each round instead. */
 const lookMs = 1_000;
 const tryMsMin = 10_000;
 const tryMsMax = 600_000;
@@ -86,7 +86,7 @@ class Lot {
   }
 }
 
-type State = Tables<'runs' | 'queues' | 'journals'>;
+type State = Tables<'runs' | 'queues' | 'journals' | 'skipsTime'>;
 
 /** What this uses of the `Owner`. */
 export interface MismatchesOwner {
@@ -183,7 +183,8 @@ export class Mismatches {
   decide(): void {
     if (this.#lots.size === 0) return;
     const { router, timers, monoMs } = this.#owner;
-    const looks = monoMs >= this.#lookMs;
+    const { skipsTime } = this.#state;
+    const looks = skipsTime || monoMs >= this.#lookMs;
     if (looks) this.#lookMs = monoMs + lookMs;
     for (const [queue, lot] of this.#lots) {
       for (const row of lot.woken) if (!this.#isInTheWay(row)) lot.woken.delete(row);
@@ -202,9 +203,10 @@ export class Mismatches {
         lot.tryMs = monoMs + doubledMs(tryMsMin, tryMsMax, ++lot.tries);
         this.#wake(lot, oldest);
       }
+      if (lot.tryMs > monoMs) timers.lookAgainIn(lot.tryMs - monoMs);
       this.#wakeOpen(queue, lot);
     }
-    timers.lookAgainIn(this.#lookMs - monoMs);
+    if (!skipsTime) timers.lookAgainIn(this.#lookMs - monoMs);
   }
 
   /** The groups take turns. */
