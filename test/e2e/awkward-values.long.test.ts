@@ -50,7 +50,8 @@ await client.close();
 function problemOf(row: Row, { way, mode, from, to }: Trip, { isExpected, shown, error }: Arrival): string | undefined {
   const isNamed = error !== undefined && [field, row.lostField].some((each) => each && error.includes(each));
   if (mode === 'codec') return isExpected || error?.includes("the codec can't encode") ? undefined : (shown ?? error);
-  if (row.cannotArrive || (row.isLostInPython && to === 'python')) {
+  const getsJson = way === 'record' || (to === 'python' && way !== 'arguments' && way !== 'signal');
+  if (row.cannotArrive || (row.isLostInPython && to === 'python') || (row.isOnlyJson && !getsJson)) {
     // A model chooses its JSON, so in another language, an excluded field is simply missing.
     const isMissing = from === 'python' && to === 'node' && row.lostField !== undefined && shown === 'undefined';
     return isNamed || isMissing ? undefined : `must fail with its path, but gives ${shown ?? error}`;

@@ -34,7 +34,10 @@ t.test('each exported class accepts the instances of its twin, and no others', a
   t.not(light.TaskdError, whole.TaskdError);
   const all = [...classesOf(whole), ...classesOf(light)];
   const accepting = (value: unknown): string[] => all.filter(([, each]) => value instanceof each).map(([name]) => name);
-  for (const [name, each] of all) t.strictSame(accepting(Object.create(each.prototype)), [name, name], name);
+  for (const [name, each] of all) {
+    const names = name === 'IncompleteError' ? [name, 'TaskdError'] : [name];
+    t.strictSame(accepting(Object.create(each.prototype)), [...names, ...names], name);
+  }
   const named = Object.assign(new Error(), { name: 'TaskdError' });
   const mock = new Proxy({}, { get: () => true, has: () => true });
   t.strictSame([null, undefined, 1, 'a', Object.create(null), named, mock].flatMap(accepting), []);

@@ -20,6 +20,7 @@ export interface Row {
   readonly needsAnnotation?: boolean;
   readonly arrivesInResults?: boolean;
   readonly isLostInPython?: boolean;
+  readonly isOnlyJson?: boolean;
   readonly cannotArrive?: boolean;
   readonly lostField?: string;
 }
