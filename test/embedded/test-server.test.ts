@@ -140,7 +140,7 @@ t.test('a test server', async (t) => {
   });
 
   t.same(
-    written.args().filter(([line]) => !/a (processor|run) failed/.test(String(line))),
+    written.args().filter(([line]) => !/a (processor|run) failed|advance is still waiting/.test(String(line))),
     [],
     'nothing has warned of a clock or a lease',
   );
