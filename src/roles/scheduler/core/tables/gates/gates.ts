@@ -80,7 +80,9 @@ export class Gates {
     this.lenders = new Lenders(state);
     this.table = new GateTable(state, this.tenants);
     this.checks = new GateChecks(state);
-    this.#jobs = new JobGates(state, this.table, this.checks);
+    this.#jobs = new JobGates(state, this.table, this.checks, (row, isAtGate) =>
+      isAtGate ? state.runs.setPlace(row, Place.AT_GATE) : state.runs.clearPlace(row, Place.AT_GATE),
+    );
   }
 
   /** Handles a READY run: puts the run into its ready queue, or makes it wait at its gate. */

@@ -11,7 +11,6 @@ import { LargeMap } from '../../../../../base/large-map.js';
 import type { taskd } from '../../../../../net/wire/generated/messages.js';
 import { RowSet } from '../../containers/columns.js';
 import { RunList } from '../runs/run-list.js';
-import { Place } from '../runs/run-table.js';
 import { jobLimitsOf, type Limits } from '../tasks/applied-limits.js';
 import type { Gate } from './gate.js';
 import type { CheckState, GateChecks } from './gate-checks.js';
@@ -34,15 +33,18 @@ export class JobGates {
   readonly #state: CheckState;
   readonly #table: GateTable;
   readonly #checks: GateChecks;
+  readonly #mark: (row: number, isAtGate: boolean) => void;
   readonly #lineOf = new LargeMap<number, JobLine>();
   readonly #waiting = new RowSet();
   /** The holders that are leased or rest. They count in `Gate.leased`. */
   readonly #underway = new RowSet();
 
-  constructor(state: CheckState, table: GateTable, checks: GateChecks) {
+  /** `mark` sets or clears `Place.AT_GATE`, which gates.ts owns. */
+  constructor(state: CheckState, table: GateTable, checks: GateChecks, mark: (row: number, isAtGate: boolean) => void) {
     this.#state = state;
     this.#table = table;
     this.#checks = checks;
+    this.#mark = mark;
   }
 
   /** The line in which the run waits or has a permit. */
@@ -60,7 +62,7 @@ export class JobGates {
     const line = this.#join(row);
     if (isFirst) line.waiting.insertBefore(runs, row, line.waiting.head);
     else line.waiting.push(runs, row);
-    runs.setPlace(row, Place.AT_GATE);
+    this.#mark(row, true);
     this.#waiting.add(row);
     return line;
   }
@@ -132,6 +134,6 @@ export class JobGates {
   #stopWaiting(line: JobLine, row: number): void {
     if (!this.#waiting.delete(row)) return;
     line.waiting.remove(this.#state.runs, row);
-    this.#state.runs.clearPlace(row, Place.AT_GATE);
+    this.#mark(row, false);
   }
 }
