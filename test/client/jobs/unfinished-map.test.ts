@@ -1,26 +1,36 @@
 /** The caller of a map dies while it sends the items. */
 import { ErrorCode } from '../../../src/client/client.js';
+import { Submitter } from '../../../src/client/jobs/submitter.js';
 import { onStage, type Stage } from '../../roles/scheduler/policy-world.js';
-import t from '../../support/tap.js';
+import { spy } from '../../support/spy.js';
+import t, { type Test } from '../../support/tap.js';
 
 const items = Array.from({ length: 2_001 }, (_, i) => i);
 const map = { processor: 'part', items, summary: 'sum', idempotencyKey: 'all' };
 
-/** The items go in windows of 2,000, so the last one waits for the answers to the others. */
-async function begun({ client, program, elapse }: Stage): Promise<string> {
+/** The items go in windows of 2,000. The caller dies when it takes the last one, after the answers to the others. */
+async function begun(t: Test, { client, program }: Stage): Promise<string> {
+  const reached = Promise.withResolvers<void>();
+  let isFirst = true;
+  spy(t, Submitter.prototype, 'map', (_self, _app, _record, encoded) => {
+    const last = encoded.at(-1);
+    const get = () => {
+      kill();
+      reached.resolve();
+      return last;
+    };
+    if (isFirst) Object.defineProperty(encoded, encoded.length - 1, { get });
+    isFirst = false;
+  });
   const kill = program((own) => own.runs.map('a', map));
-  for (; ; await elapse(0)) {
-    const parent = await client.runs.withKey('a', 'all').catch(() => undefined);
-    if (parent === undefined) continue;
-    kill();
-    return parent.id;
-  }
+  await reached.promise;
+  return (await client.runs.withKey('a', 'all'))!.id;
 }
 
 t.test('the map ends and says so, and the same call completes it', (t) =>
   onStage(async (stage) => {
     const { runs } = stage.client;
-    const id = await begun(stage);
+    const id = await begun(t, stage);
     const done: unknown[] = [];
     await stage.worker({ part: (item) => void done.push(item), sum: () => done.length });
     await stage.elapse(30_000);
@@ -36,11 +46,11 @@ t.test('the map ends and says so, and the same call completes it', (t) =>
   }),
 );
 
-t.test('a repeat completes a map that was replayed in vain, and is refused after a purge', async (t) => {
-  for (const isPurged of [false, true]) {
-    await onStage(async (stage) => {
+for (const isPurged of [false, true]) {
+  t.test(`a repeat ${isPurged ? 'is refused after a purge' : 'completes a map that was replayed in vain'}`, (t) =>
+    onStage(async (stage) => {
       const { runs, dead } = stage.client;
-      const id = await begun(stage);
+      const id = await begun(t, stage);
       await stage.worker({ part() {}, sum: () => 'all' });
       await runs.result(id);
       const { id: replay } = await dead.replay(id);
@@ -50,6 +60,6 @@ t.test('a repeat completes a map that was replayed in vain, and is refused after
       const again = runs.map('a', map);
       if (isPurged) await t.rejects(again, { code: ErrorCode.CONFLICT, message: /use another idempotency key/ });
       else t.match(await runs.result((await again).id), { value: 'all' });
-    });
-  }
-});
+    }),
+  );
+}
