@@ -13,7 +13,7 @@ import type * as testing from 'taskd/testing';
 import type * as worker from 'taskd/worker';
 
 type Takes<V> = Temporal.Duration extends V ? true : Temporal.Instant | Temporal.ZonedDateTime extends V ? true : false;
-type Lacks<K, V> = [V] extends [undefined] ? never : Takes<V extends readonly (infer I)[] ? I : V> extends true ? never : K;
+type Lacks<K, V> = [V] extends [undefined | null] ? never : Takes<V extends readonly (infer I)[] ? I : V> extends true ? never : K;
 /** These hold a processor's data or a clock, and no options. */
 type Data = 'after' | 'arguments' | 'runtime' | 'value';
 

@@ -5,6 +5,7 @@ import { ErrorCode, Retry } from '../../../src/base/errors.js';
 import { inParallel } from '../../../src/base/in-parallel.js';
 import { parseBucketUrl } from '../../../src/programs/hosting/parse-bucket-url.js';
 import type { Bucket, ByteRange } from '../../../src/roles/broker/bucket/bucket.js';
+import type { Timer } from '../../../src/runtime/clock.js';
 import { OfferedBucket } from '../../../src/server/bucket/artifact-place.js';
 import { openBucket } from '../../../src/server/bucket/open-bucket.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -13,7 +14,16 @@ import t from '../../support/tap.js';
 
 const store = await LocalStore.start();
 t.teardown(() => store.stop());
-const clock = new ManualClock();
+
+/** Only the test ends a request's time limit. The shorter pauses pass by themselves, because the store may fail a write. */
+class PausingClock extends ManualClock {
+  override timer(delayMs: number, callback: () => void): Timer {
+    if (delayMs >= 15_000) return super.timer(delayMs, callback);
+    const timeout = setTimeout(callback, delayMs);
+    return { cancel: () => clearTimeout(timeout) };
+  }
+}
+const clock = new PausingClock();
 
 async function open(url: string, environment = store.environment()): Promise<Bucket> {
   const bucket = await openBucket(clock, parseBucketUrl(url), environment);
@@ -32,10 +42,12 @@ await t.test('objects', async (t) => {
   const failure = new Error('the disk has failed');
   const streamed = (good: number) => ({
     size: 20 * part.length,
-    chunks: (async function* () {
-      for (let i = 0; i < good; i++) yield part;
-      if (good < 20) throw failure;
-    })(),
+    chunks: {
+      async *[Symbol.asyncIterator]() {
+        for (let i = 0; i < good; i++) yield part;
+        if (good < 20) throw failure;
+      },
+    },
   });
   await bucket.put('empty', new Uint8Array(0));
   await bucket.put('large', streamed(20));
