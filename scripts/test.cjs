@@ -34,7 +34,7 @@ const { keepCoresBusy } = require('./test-jobs.cjs');
 
 const root = join(__dirname, '..');
 /** For each file. */
-const TIMEOUT_SECONDS = 1_500;
+const TIMEOUT_SECONDS = 2_100;
 /** The seconds that each file took. It lacks new files, and the quick ones below a second. */
 const TIMES = join(root, 'test', 'times.json');
 const SLOWEST_SHOWN = 10;

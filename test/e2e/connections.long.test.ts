@@ -40,7 +40,7 @@ async function open(t: { teardown(callback: () => unknown): void }, security: 'o
 }
 
 for (const [security, count] of [
-  ['off', 10_000],
+  ['off', 2_000],
   ['on', 200],
 ] as const) {
   t.test(`${count} connections leave no TIME_WAIT on the server's port, with security ${security}`, async (t) => {

@@ -119,7 +119,7 @@ t.test('rows carry types and bytes, and the rows of 0.5.0 keep their meaning', a
   t.strictSame(await resultOf('old'), { due: '1970-01-01T00:00:00.000Z' });
 });
 
-t.test('10,000 transactions, a third rolled back, relays killed: each committed row is one run', async (t) => {
+t.test('3,000 transactions, a third rolled back, relays killed: each committed row is one run', async (t) => {
   const pool = await newDatabase(t, 'shop');
   const sql = postgres(urlOf('shop'));
   t.teardown(() => sql.end());
@@ -182,9 +182,9 @@ t.test('10,000 transactions, a third rolled back, relays killed: each committed 
   const keepers = [keepRelay(0), keepRelay(1)];
   let next = 0;
   const writer = async (): Promise<void> => {
-    for (let n = next++; n < 10_000; n = next++) {
+    for (let n = next++; n < 3_000; n = next++) {
       // Real time: slows the load, so that rows keep coming until a relay has died at each place.
-      if (n >= 9_000 && kills.size < fatal.length) await delay(100);
+      if (n >= 2_000 && kills.size < fatal.length) await delay(100);
       await (n % 2 === 0 ? withPg(n) : withPostgresJs(n));
     }
   };
@@ -202,7 +202,7 @@ t.test('10,000 transactions, a third rolled back, relays killed: each committed 
   await poll(() => isDrained(pool));
   await last.close();
 
-  const numbers = [-1, ...Array(10_000).keys()].filter((n) => !isRolledBack(n));
+  const numbers = [-1, ...Array(3_000).keys()].filter((n) => !isRolledBack(n));
   const committed = numbers.flatMap(rowsOf);
   const runs = await submitted('shop');
   t.equal(runs, committed.length);

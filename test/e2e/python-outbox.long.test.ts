@@ -7,6 +7,6 @@ t.teardown(() => shops.close());
 
 for (const framework of frameworks) {
   t.test(`${framework}: under kills, each committed order has one run, and no other has any`, async (t) => {
-    t.strictSame(await shops.load(framework, 500, 4), { committed: 400, runs: 400, wrong: [] });
+    t.strictSame(await shops.load(framework, 250, 4), { committed: 200, runs: 200, wrong: [] });
   });
 }

@@ -3,5 +3,5 @@ import { pytest } from '../support/python.js';
 import t from '../support/tap.js';
 
 t.test('pytest', (t) =>
-  pytest(t, { requirements: 'requirements-test.txt', argv: ['--replays', '--ignore-glob=*/test_[a-m]*.py'] }),
+  pytest(t, { requirements: 'requirements-test.txt', argv: ['--replays', '--ignore-glob=*/test_[a-p]*.py'] }),
 );

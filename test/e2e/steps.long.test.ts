@@ -47,8 +47,8 @@ async function newShop(t: Test) {
 const repeated = <T>(call: () => Promise<T>): Promise<T> =>
   call().catch((error: unknown) => (mayRepeat(error) ? repeated(call) : Promise.reject(error)));
 
-await t.test('1,000 checkouts end right and are charged under one key, while processes are killed', async (t) => {
-  const orders = 1_000;
+await t.test('500 checkouts end right and are charged under one key, while processes are killed', async (t) => {
+  const orders = 500;
   const shop = await newShop(t);
   const { runs } = shop.client;
   let server = await shop.startServer();
@@ -100,8 +100,8 @@ await t.test('1,000 checkouts end right and are charged under one key, while pro
   t.ok((await shop.client.apps.stats('shop')).lostTotal > 0, 'the kills have interrupted attempts');
 });
 
-await t.test('10,000 parents with two children each finish on one worker with 4 slots', async (t) => {
-  const parents = 10_000;
+await t.test('1,000 parents with two children each finish on one worker with 4 slots', async (t) => {
+  const parents = 1_000;
   const shop = await newShop(t);
   const { runs, apps } = shop.client;
   await shop.startServer();

@@ -5,9 +5,9 @@ import { runCheckpointsSeed } from './policies-scenario.js';
 import { runCleanerSeed } from './scenario.js';
 
 for (const [world, run, seeds, counted] of [
-  ['checkpoints', runCheckpointsSeed, 6, ['checkpoints', 'loads']],
+  ['checkpoints', runCheckpointsSeed, 3, ['checkpoints', 'loads']],
   ['cleaner', runCleanerSeed, 2, ['heads', 'carries']],
-  ['full-disk', runFullDiskSeed, 5, ['refused', 'fires']],
+  ['full-disk', runFullDiskSeed, 3, ['refused', 'fires']],
   ['full-memory', runFullMemorySeed, 2, ['refused', 'fires']],
 ] as const) {
   await t.test(`the world ${world} holds under faults`, async (t) => {

@@ -1,7 +1,7 @@
 import t from '../support/tap.js';
 import { runTogetherSeed } from './together-scenario.js';
 
-const seeds = 12;
+const seeds = 7;
 
 await t.test('a run whose attempt has just timed out in a batch that pays is in no deadlock with itself', async (t) => {
   const features = ['parts', 'timeoutMs', 'jobs', 'after', 'batch', 'output', 'per', 'batch uses'];

@@ -7,6 +7,7 @@ import t from '../support/tap.js';
 import { checkStories, type Play } from './check.js';
 import { served } from './hosts/served.js';
 import { canExpress } from './needs.js';
+import { everyThirdStory } from './table.js';
 
 const python = await installPackage();
 const program = join(packageFolder, 'tests', 'story_hosts.py');
@@ -27,7 +28,7 @@ for (const kind of ['sync', 'async', 'pool'] as const) {
 
 t.test('Python async, on uvloop', async (t) => {
   const host = served('http', [await withPackage(system, ['requirements-uvloop.txt']), '-B', program, 'uvloop']);
-  await checkStories(t, 'Python async', (plays, folder) => host(plays.map(withFunction), folder));
+  await checkStories(t, 'Python async', (plays, folder) => host(plays.map(withFunction), folder), everyThirdStory);
 });
 
 t.test('Python kit', (t) =>

@@ -30,3 +30,6 @@ export const stories: readonly Story[] = [
   output,
   payments,
 ].flat();
+
+/** For a variant of a host, which differs only in how it is built or which event loop it has. */
+export const everyThirdStory: readonly Story[] = stories.filter((_, index) => index % 3 === 0);

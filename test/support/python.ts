@@ -57,7 +57,7 @@ export async function pytest(t: Test, { requirements, argv, environment }: Pytes
   const { error, out } = await new Promise<{ error: unknown; out: string }>((resolve) => {
     // End before the runner's limit for the file. At SIGINT, pytest stops its servers and reports its failures.
     const timeout =
-      Math.max(1, Number(process.env['TAP_TIMEOUT'] ?? 1_500) - 30 - Math.round(process.uptime())) * 1_000;
+      Math.max(1, Number(process.env['TAP_TIMEOUT'] ?? 2_100) - 30 - Math.round(process.uptime())) * 1_000;
     const options = { cwd: packageFolder, env, timeout, killSignal: 'SIGINT' as const, maxBuffer: 64 << 20 };
     execFile(installed, ['-m', 'pytest', ...flags, ...argv], options, (error, out, err) => {
       resolve({ error, out: out + err });

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,14 @@ from conftest import Taskd, until
 
 import taskd
 from taskd._http import AsyncHttp, Request
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Taskd]:
+    """Each restart of the shared server would replay the logs of all earlier tests."""
+    started = Taskd(tmp_path_factory.mktemp("restarted") / "data")
+    yield started
+    started.stop(9)
 
 
 @pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])

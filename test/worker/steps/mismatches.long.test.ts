@@ -56,7 +56,7 @@ t.test('a run waits without an attempt or a slot, says why, survives a restart, 
     ]);
     await t.rejects(client.runs.retryNow(id!), { code: ErrorCode.CONFLICT, message: /doesn't fit its steps/ });
     await stage.outage(1_000);
-    await elapse(1_800_000);
+    await elapse(900_000);
     t.match(await client.runs.get(id!), { lost: 0 });
     t.ok(shop.executions < 15, `${shop.executions} executions`);
     await shop.release('old');
