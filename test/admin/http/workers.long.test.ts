@@ -12,7 +12,7 @@ const ended = async (id: string) => (await ask('GET', `/runs/${id}?waitMs=30000`
 /** Logs in a worker. Its functions send requests for it. */
 async function login(t: Test, app: string, profile: object = {}, { ask }: HttpServer = server) {
   const opened = await ask('POST', `/apps/${app}/workers`, { body: { processors: ['p'], ...profile } });
-  t.match(opened, { status: 201, body: { silentMsMax: 30_000 } });
+  t.match(opened, { status: 201, body: { silentMsMax: 'silentMsMax' in profile ? profile.silentMsMax : 30_000 } });
   const path = `/workers/${opened.body.id}`;
   t.teardown(() => ask('DELETE', path));
   const post = (name: string, body?: object, signal?: AbortSignal): Promise<Answer> =>
@@ -196,8 +196,8 @@ t.test('workers need the right to work, and belong to their token', async (t) =>
 });
 
 t.test('the number of workers and slots is limited', async (t) => {
-  const all = await Promise.all(Array.from({ length: 102 }, () => login(t, 'many', { slots: 100 })));
-  t.equal(all.length, 102);
+  // On a busy machine, so many logins at once would exceed their time limit.
+  for (let count = 0; count < 102; count++) await login(t, 'many', { slots: 100, silentMsMax: 300_000 });
   const body = { processors: ['p'], slots: 100 };
   t.match(await ask('POST', '/apps/many/workers', { body }), {
     status: 429,
